@@ -23,6 +23,8 @@ import Testing
     private var called: UInt16 = 0
     private var resolving: [HostAndPort] = []
     private var isAsked = false
+    /// The names that do not resolve to the address with their port.
+    private var records: [UInt16: [UInt16]] = [:]
     private var reports: [Bool] = []
 
     private static func address(_ port: UInt16) -> Endpoint { Endpoint(.v4(1), port: port) }
@@ -30,6 +32,7 @@ import Testing
     private static func follower(
         seeds: [UInt16],
         remembered: [UInt16],
+        ids: [NodeID] = [],
         at now: Instant,
         seed: UInt64
     ) -> TopologyFollower {
@@ -38,7 +41,7 @@ import Testing
             name: "g",
             zone: "",
             seeds: seeds.map { HostAndPort(host: "seed", port: $0) },
-            previous: KnownNodes(addresses: remembered.map(address)),
+            previous: KnownNodes(addresses: remembered.map(address), ids: ids),
             now: now,
             randomSeed: seed
         )
@@ -46,8 +49,8 @@ import Testing
 
     private var followed: String? { follower.topology.peers.dropFirst().first?.name }
 
-    private func start(seeds: [UInt16], remembered: [UInt16] = [], seed: UInt64 = 1) {
-        follower = Self.follower(seeds: seeds, remembered: remembered, at: now, seed: seed)
+    private func start(seeds: [UInt16], remembered: [UInt16] = [], ids: [NodeID] = [], seed: UInt64 = 1) {
+        follower = Self.follower(seeds: seeds, remembered: remembered, ids: ids, at: now, seed: seed)
         (reports, resolving, isAsked) = ([], [], false)
         run(milliseconds: 200)
     }
@@ -83,7 +86,7 @@ import Testing
             if hasResponses { follower.noteResponse(at: now) }
             if !resolving.isEmpty {
                 let name = resolving.removeFirst()
-                follower.resolved(name, to: [Self.address(name.port)], now: now)
+                follower.resolved(name, to: (records[name.port] ?? [name.port]).map(Self.address), now: now)
             }
             if let node = nodes[called], node.behavior != .silent, !isAsked {
                 follower.connected(to: NodeID(high: 0, low: node.id), now: now, effects: &effects)
@@ -128,6 +131,31 @@ import Testing
         #expect(followed == "a")
         run(milliseconds: 1000)
         #expect(followed == "b" && follower.condition == .following && reports == [false, true])
+    }
+
+    @Test(arguments: [[], [9]] as [[UInt16]])
+    func `another cluster at a former seed address is followed only once a seed names it`(record: [UInt16]) {
+        start(seeds: [1])
+        nodes = [:]
+        run(milliseconds: 1200)
+        (nodes[1], records[1]) = (Node(id: 3, cluster: "b"), record)
+        run(milliseconds: 3000)
+        #expect(followed == "a" && follower.condition == .cutOff && reports == [false])
+        records[1] = [1]
+        run(milliseconds: 1500)
+        #expect(followed == "b")
+    }
+
+    @Test(arguments: [true, false])
+    func `after a restart, another cluster at a remembered address is ignored`(hasIDs: Bool) {
+        start(seeds: [1])
+        let ids = hasIDs ? follower.knownNodes.ids : []
+        nodes[2] = nodes.removeValue(forKey: 3)
+        for seed in 1...8 as ClosedRange<UInt64> {
+            start(seeds: [1], remembered: [1, 2], ids: ids, seed: seed)
+            if !hasIDs { run(milliseconds: 1000) }
+            #expect(followed == "a", "seed \(seed)")
+        }
     }
 
     @Test func `remembered nodes come before the seeds`() {

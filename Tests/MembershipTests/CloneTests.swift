@@ -102,7 +102,7 @@ import Testing
             sender: sender.own.id,
             senderGeneration: sender.own.generation,
             target: nil,
-            message: .hello(sender.makeHello(nonce: 7, seesReceiver: true))
+            message: .hello(sender.makeHello(nonce: 7, seesReceiver: true, to: sender.own.cluster, now: simulator.now))
         ).encoded()
     }
 

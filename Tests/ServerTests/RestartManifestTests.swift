@@ -56,6 +56,13 @@ import Testing
         #expect(encode(read).bytes == bytes)
     }
 
+    @Test func `a gateway passes on the ids of its nodes`() throws {
+        var manifest = sample
+        manifest.knownNodes.ids = [sampleGeneration.node]
+        let (bytes, descriptors) = encode(manifest)
+        #expect(try decode(bytes, descriptors).knownNodes == manifest.knownNodes)
+    }
+
     @Test func `every truncation, every changed byte and a missing descriptor is refused`() {
         let (bytes, descriptors) = encode(sample)
         for index in bytes.indices {

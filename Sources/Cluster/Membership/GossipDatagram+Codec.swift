@@ -135,6 +135,7 @@ extension GossipMessage {
             buffer.appendShortText(hello.settings)
             buffer.appendInteger(UInt16(hello.record.encodedBytes))
             hello.record.encode(into: &buffer)
+            hello.affiliation?.encode(into: &buffer)
         case .form(let number), .exchangeRequest(let number), .exchangeReply(let number):
             buffer.appendInteger(number)
         case .refuse(let refusal):
@@ -210,6 +211,37 @@ extension GossipHello {
         let length = Int(try reader.integer(UInt16.self))
         record = try MemberRecord(encoded: try reader.bytes(length))
         guard (1...64).contains(clusterName.utf8.count), settings.utf8.count <= 200 else { throw MalformedBytes() }
+        affiliation = try GossipAffiliation(reader: &reader)
+    }
+}
+
+/// It has the form of a hello's first entry, so that a reader which does not know it skips it.
+extension GossipAffiliation {
+    private static let entryType: UInt8 = 3
+
+    fileprivate func encode(into buffer: inout ByteBuffer) {
+        buffer.append(Self.entryType)
+        buffer.appendInteger(UInt16(1 + (clusterID == nil ? 0 : 8) + (decision == nil ? 0 : 24)))
+        let flags = [namesReceiver, clusterID != nil, decision != nil, decision?.isAccepted == true]
+        buffer.append(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
+        if let clusterID { buffer.appendInteger(clusterID) }
+        guard let subject = decision?.subject else { return }
+        buffer.append(subject.node)
+        buffer.appendInteger(subject.generation)
+    }
+
+    /// Nil, and nothing is read, if no entry of this type follows.
+    fileprivate init?(reader: inout ByteReader) throws(MalformedBytes) {
+        guard try reader.rest().first == Self.entryType else { return nil }
+        _ = try reader.integer(UInt8.self)
+        let length = Int(try reader.integer(UInt16.self))
+        var content = ByteReader(try reader.bytes(length))
+        let flags: UInt8 = try content.integer()
+        namesReceiver = flags & 1 != 0
+        if flags & 2 != 0 { clusterID = try content.integer(UInt64.self) }
+        guard flags & 4 != 0 else { return }
+        let subject = NodeGeneration(node: try content.nodeID(), generation: try content.integer())
+        decision = Decision(subject: subject, isAccepted: flags & 8 != 0)
     }
 }
 

@@ -111,6 +111,23 @@ package struct GossipHello: Hashable, Sendable {
     /// The settings that must be equal on all nodes, to read.
     package var settings: String
     package var record: MemberRecord
+    /// Release 0.4 sends none, and skips it.
+    package var affiliation: GossipAffiliation?
+}
+
+/// What the sender of a hello knows about whether it belongs with the receiver.
+package struct GossipAffiliation: Hashable, Sendable {
+    package struct Decision: Hashable, Sendable {
+        package var subject: NodeGeneration
+        package var isAccepted: Bool
+    }
+
+    /// Nil if the sender has never followed a cluster log.
+    package var clusterID: UInt64?
+    /// The sender's seeds name the receiver's address, whoever is there.
+    package var namesReceiver: Bool
+    /// About the node that the sender last heard at that address.
+    package var decision: Decision?
 }
 
 /// The body of `refuse`.

@@ -481,6 +481,7 @@ extension Membership {
         }
         var answer: [UInt8] = []
         switch datagram.message {
+        case .exchangeRequest where isForPreviousNode(datagram): statistics.wrongTarget &+= 1
         case .exchangeRequest:
             learn(all: datagram, now: now, effects: &effects)
             if stage == .joined {
@@ -499,6 +500,14 @@ extension Membership {
         }
         finish(now, effects: &effects)
         return answer
+    }
+
+    /// A request names no target, but a member sends it only to a node that its state includes.
+    private func isForPreviousNode(_ request: GossipDatagram) -> Bool {
+        guard configuration.clusterRules.mergesNeedSeeds, table[request.sender] == nil, !request.entries.isEmpty else {
+            return false
+        }
+        return !request.entries.contains { if case .record(let record, _) = $0 { record.id == own.id } else { false } }
     }
 
     private mutating func learn(all datagram: GossipDatagram, now: Instant, effects: inout [MembershipEffect]) {

@@ -39,6 +39,7 @@ extension Membership {
         guard stage == .seeking || stage == .joined else { return }
         noteLateness(now)
         contacts.resolved(seed, to: addresses, now: now)
+        reconsiderIntroductions(now: now, effects: &effects)
         if stage == .seeking { advanceSeeking(to: now, effects: &effects) }
         finish(now, effects: &effects)
     }
@@ -62,6 +63,9 @@ extension Membership {
     /// Takes a call over TCP from a member of a cluster that this node does not know; nil if it gave no address.
     package mutating func noteMemberCall(from endpoint: Endpoint?, now: Instant, effects: inout [MembershipEffect]) {
         guard stage == .seeking, configuration.clusterRules.listensBeforeBootstrap else { return }
+        if let endpoint, introductions[endpoint]?.isStranger == true {
+            return recheck(endpoint, now: now, effects: &effects)
+        }
         bootstrap.noteMember(at: endpoint, now: now)
         if let endpoint, joinPull == nil { call(endpoint, now: now, effects: &effects) }
     }
@@ -98,7 +102,7 @@ extension Membership {
         let isResolved = contacts.seeds[index].addresses?.isEmpty == false
         let wait = isResolved ? configuration.seedRetryMostMilliseconds : configuration.seedRetryMilliseconds * 4
         contacts.scheduleResolve(index, at: now.advanced(byMilliseconds: max(1, jittered(wait))))
-        effects.append(.resolve(contacts.seeds[index].host))
+        effects.append(.resolve(contacts.beginLookup(index, now: now)))
     }
 
     private mutating func callContact(_ index: Int, now: Instant, effects: inout [MembershipEffect]) {
@@ -118,12 +122,12 @@ extension Membership {
         }
         contacts.contacts[index].backoffMilliseconds = backoff
         contacts.contacts[index].nextTry = now.advanced(byMilliseconds: max(1, jittered(backoff)))
-        sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: contact.answer != nil, effects: &effects)
+        sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: contact.answer != nil, now: now, effects: &effects)
         // A seed that has been silent for a while may be behind a firewall that drops UDP. One that answers by UDP and
         // is waiting for the other seeds has a long backoff too, but needs no TCP connection.
         let answersByUDP = isFresh(contact.answer, now: now) && contact.answer?.isStreamed == false
         if backoff > configuration.seedRetryMilliseconds * 2, !answersByUDP {
-            let hello = makeHello(nonce: contact.nonce, seesReceiver: contact.answer != nil)
+            let hello = makeHello(nonce: contact.nonce, seesReceiver: contact.answer != nil, to: contact.endpoint, now: now)
             stream(.hello(hello), to: contact.endpoint, target: nil, effects: &effects)
         }
     }
@@ -133,7 +137,7 @@ extension Membership {
         return now.milliseconds(since: answer.at) < configuration.seedRetryMostMilliseconds
     }
 
-    func makeHello(nonce: UInt32, seesReceiver: Bool) -> GossipHello {
+    func makeHello(nonce: UInt32, seesReceiver: Bool, to endpoint: Endpoint, now: Instant) -> GossipHello {
         GossipHello(
             nonce: nonce,
             joined: stage == .joined,
@@ -144,7 +148,8 @@ extension Membership {
             seedListHash: contacts.listHash,
             clusterName: configuration.clusterName,
             settings: configuration.settings,
-            record: own
+            record: own,
+            affiliation: affiliation(for: endpoint, now: now)
         )
     }
 
@@ -152,10 +157,11 @@ extension Membership {
         to endpoint: Endpoint,
         nonce: UInt32,
         seesReceiver: Bool,
+        now: Instant,
         effects: inout [MembershipEffect]
     ) {
         send(
-            .hello(makeHello(nonce: nonce, seesReceiver: seesReceiver)),
+            .hello(makeHello(nonce: nonce, seesReceiver: seesReceiver, to: endpoint, now: now)),
             to: endpoint,
             target: nil,
             effects: &effects
@@ -165,10 +171,10 @@ extension Membership {
     /// Sends a rate-limited hello to an address that need not be a contact.
     mutating func call(_ endpoint: Endpoint, now: Instant, effects: inout [MembershipEffect]) {
         guard callThrottle.take(endpoint, now: now) else { return }
-        sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: false, effects: &effects)
+        sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: false, now: now, effects: &effects)
         // What prompted this call came over TCP from another node, so UDP may be blocked.
         if let answering, answering.isStreamed, answering.endpoint != endpoint {
-            let hello = makeHello(nonce: contacts.invitationNonce, seesReceiver: false)
+            let hello = makeHello(nonce: contacts.invitationNonce, seesReceiver: false, to: endpoint, now: now)
             stream(.hello(hello), to: endpoint, target: nil, effects: &effects)
         }
     }
@@ -190,6 +196,7 @@ extension Membership {
             return
         }
         if !hello.wasMember { bootstrap.noteBlankNode(at: hello.record.cluster) }
+        guard accepts(hello, at: endpoint, isReply: isReply, now: now, effects: &effects) else { return }
         if stage == .joined {
             receiveHelloAsMember(hello, at: endpoint, isReply: isReply, now: now, effects: &effects)
             return
@@ -215,7 +222,7 @@ extension Membership {
             let isSeen = contacts.contacts.contains { $0.answer?.record.id == sender }
             if hello.nonce != 0 {
                 send(
-                    .helloReply(makeHello(nonce: hello.nonce, seesReceiver: isSeen)),
+                    .helloReply(makeHello(nonce: hello.nonce, seesReceiver: isSeen, to: endpoint, now: now)),
                     to: endpoint,
                     target: sender,
                     effects: &effects
@@ -227,7 +234,7 @@ extension Membership {
             if isReply {
                 beginJoining(sender, at: endpoint, effects: &effects, now: now)
             } else if joinPull == nil {
-                sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: true, effects: &effects)
+                sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: true, now: now, effects: &effects)
             }
         }
         for index in contacts.contacts.indices where contacts.contacts[index].nextTry <= now {
@@ -397,7 +404,7 @@ extension Membership {
             )
         }
         tell(own.id, now: now)
-        inviteWaiting(effects: &effects)
+        inviteWaiting(now: now, effects: &effects)
     }
 
     /// A node that sees a majority, this one in it, has formed the cluster.
@@ -416,14 +423,14 @@ extension Membership {
         found(with: others, now: now, effects: &effects)
     }
 
-    private mutating func inviteWaiting(effects: inout [MembershipEffect]) {
+    private mutating func inviteWaiting(now: Instant, effects: inout [MembershipEffect]) {
         for endpoint in contacts.takeWaiting() {
-            sendHello(to: endpoint, nonce: 0, seesReceiver: false, effects: &effects)
+            sendHello(to: endpoint, nonce: 0, seesReceiver: false, now: now, effects: &effects)
         }
         for contact in contacts.contacts where !contact.isSelf {
             // Seeds that are on their way themselves need not wait for their own next try.
             if let record = contact.answer?.record, table[record.id] == nil {
-                sendHello(to: contact.endpoint, nonce: 0, seesReceiver: true, effects: &effects)
+                sendHello(to: contact.endpoint, nonce: 0, seesReceiver: true, now: now, effects: &effects)
             }
         }
     }
@@ -508,7 +515,7 @@ extension Membership {
         // The others know the settled members already.
         gossip.removeAll { table[$0.id]?.record.lifecycle == .up }
         tell(own.id, now: now)
-        inviteWaiting(effects: &effects)
+        inviteWaiting(now: now, effects: &effects)
     }
 
     // MARK: As a member
@@ -528,7 +535,7 @@ extension Membership {
         }
         if isReply && isJoiner {
             // It seeks: it is told where the cluster is, and comes by itself.
-            sendHello(to: endpoint, nonce: 0, seesReceiver: true, effects: &effects)
+            sendHello(to: endpoint, nonce: 0, seesReceiver: true, now: now, effects: &effects)
             return
         }
         let required = clusterVersion.requiredOfMembers
@@ -579,7 +586,7 @@ extension Membership {
         guard stage == .joined else { return }
         if !isReply && hello.nonce != 0 {
             send(
-                .helloReply(makeHello(nonce: hello.nonce, seesReceiver: true)),
+                .helloReply(makeHello(nonce: hello.nonce, seesReceiver: true, to: endpoint, now: now)),
                 to: endpoint,
                 target: record.id,
                 effects: &effects
@@ -690,7 +697,7 @@ extension Membership {
         let living = livingOthers
         if living.isEmpty, contacts.nextLostResolve <= now {
             contacts.nextLostResolve = now.advanced(byMilliseconds: jittered(configuration.lostSeedRetryMilliseconds))
-            for index in contacts.seeds.indices where contacts.seeds[index].nextResolve != .distantFuture {
+            for index in contacts.seeds.indices where contacts.seeds[index].isName {
                 resolveSeed(index, now: now, effects: &effects)
             }
         }
@@ -702,7 +709,7 @@ extension Membership {
                 }
         }
         for contact in lost.shuffled(using: &random).prefix(most) {
-            sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: true, effects: &effects)
+            sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: true, now: now, effects: &effects)
         }
     }
 
@@ -726,6 +733,8 @@ extension Membership {
                 answer = .itself
             } else if let name = contact.foreignCluster {
                 answer = .foreign(clusterName: name)
+            } else if stage == .seeking, introductions[contact.endpoint]?.isStranger == true {
+                answer = .foreign(clusterName: configuration.clusterName)
             } else if let given = contact.answer, isFresh(given, now: now) {
                 answer =
                     given.joined

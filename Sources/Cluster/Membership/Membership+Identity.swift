@@ -86,7 +86,7 @@ extension Membership {
         guard other.address != own.cluster else { return }
         let claim = IdentityClaim(isMember: stage == .joined, generation: own.generation, address: own.cluster)
         if claim.wins(against: other) {
-            let reply = makeHello(nonce: nonce, seesReceiver: false)
+            let reply = makeHello(nonce: nonce, seesReceiver: false, to: endpoint, now: now)
             send(.helloReply(reply), to: endpoint, target: own.id, effects: &effects)
         } else if isConfirmed {
             stop(.clone(of: other.address), effects: &effects)

@@ -51,6 +51,8 @@ package struct Membership: Sendable {
     /// Changes `ringAbsenceMilliseconds`.
     package mutating func waitForAbsent(milliseconds: UInt64) { configuration.ringAbsenceMilliseconds = milliseconds }
 
+    package mutating func setClusterID(_ id: UInt64?) { configuration.clusterID = id }
+
     /// Counts since the start.
     package internal(set) var statistics = MembershipStatistics()
 
@@ -58,6 +60,7 @@ package struct Membership: Sendable {
     var joinPull: StatePull?
     var joinSettle: JoinSettle?
     var bootstrap: BootstrapGuard
+    var introductions = Introductions()
     /// Limits the hellos to addresses that are not contacts.
     var callThrottle: EndpointThrottle
     /// Limits the events about refused versions.

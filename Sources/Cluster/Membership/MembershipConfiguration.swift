@@ -11,6 +11,10 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
     package var wasMember = false
+    /// The id of the cluster whose log this node follows, or followed before this start.
+    package var clusterID: UInt64?
+    /// The members that it knew before this start.
+    package var rememberedIDs: Set<NodeID> = []
     /// The stored cluster log names this node as the only voter.
     package var hasQuorumAlone = false
     /// How long a node that was never a member listens for an existing cluster before it forms one.

@@ -36,6 +36,8 @@ package enum MembershipEvent: Hashable, Sendable {
     case refutedOwn(Liveness)
     /// Somebody under another cluster name called, or answered at a seed's address.
     case rejectedCluster(name: String, at: Endpoint)
+    /// A node has this cluster's name, but neither its seeds nor this node's name the other.
+    case rejectedStranger(Stranger)
     /// A node whose settings differ called, or answered.
     case configurationDiffers(name: String, at: Endpoint, difference: String)
     /// A node was refused because a living member has its name.
@@ -102,7 +104,7 @@ extension MembershipEvent {
         case .left: .left
         case .forgotten: .forgotten
         case .refutedOwn: .refutedOwn
-        case .rejectedCluster: .rejectedCluster
+        case .rejectedCluster, .rejectedStranger: .rejectedCluster
         case .configurationDiffers: .configurationDiffers
         case .rejectedName: .rejectedName
         case .rejectedVersion: .rejectedVersion

@@ -7,6 +7,17 @@ struct Seed: Sendable {
     var addresses: [Endpoint]?
     /// When to resolve again; never for an address.
     var nextResolve: Instant
+    /// When the lookups began that have no result yet, the oldest first.
+    var openLookups: [Instant] = []
+    /// The last one that has ended. If it has failed, `addresses` are those of an earlier one.
+    var lastLookup: (began: Instant, hasFailed: Bool)?
+
+    var isName: Bool { nextResolve != .distantFuture }
+
+    func names(_ endpoints: Set<Endpoint>) -> Bool { addresses?.contains(where: endpoints.contains) == true }
+
+    /// Whether it needs no lookup, or one has ended that began at that time or later.
+    func isResolved(since time: Instant) -> Bool { lastLookup.map { $0.began >= time } ?? !isName }
 }
 
 /// An address where a member may be: a seed's, or a remembered peer's.
@@ -105,9 +116,17 @@ struct SeedContacts: Sendable {
 
     mutating func scheduleResolve(_ index: Int, at next: Instant) { seeds[index].nextResolve = next }
 
+    /// Returns the name to resolve.
+    mutating func beginLookup(_ index: Int, now: Instant) -> HostAndPort {
+        seeds[index].openLookups.append(now)
+        return seeds[index].host
+    }
+
     /// Takes a name's addresses; those that are no seed's any more are dropped, answers at the others kept.
     mutating func resolved(_ host: HostAndPort, to addresses: [Endpoint], now: Instant) {
         guard let index = seeds.firstIndex(where: { $0.host == host }), IPAddress(host.host) == nil else { return }
+        let began = seeds[index].openLookups.isEmpty ? now : seeds[index].openLookups.removeFirst()
+        seeds[index].lastLookup = (began, addresses.isEmpty)
         // A failed look-up says nothing about addresses that were good before.
         if addresses.isEmpty && seeds[index].addresses != nil { return }
         seeds[index].addresses = Array(addresses.prefix(limit))

@@ -1,3 +1,5 @@
+import ClusterCore
+import Membership
 import PeerProtocol
 
 // Problems that do not affect the health, a sentence each.
@@ -6,7 +8,7 @@ extension ClusterCondition {
     /// Those that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
-            + diskTierWarnings + requestWarnings + descriptorWarnings
+            + diskTierWarnings + requestWarnings + descriptorWarnings + strangerWarnings
     }
 
     /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.
@@ -31,6 +33,18 @@ extension ClusterCondition {
             warnings.append("settings that must be equal differ between this node and \(names): run 'henge doctor'")
         }
         return warnings
+    }
+
+    private var strangerWarnings: [String] {
+        if strangers.isEmpty { return [] }
+        let named = strangers.prefix(3).map { "\($0.name) at \($0.endpoint)" }
+        let rest = strangers.count > named.count ? " and \(strangers.count - named.count) more" : ""
+        return [
+            """
+            ignoring \(named.joined(separator: ", "))\(rest), of another cluster with the same name: give each cluster \
+            its own cluster.name, or correct the seeds if they should be one
+            """
+        ]
     }
 
     private var zoneWarnings: [String] {

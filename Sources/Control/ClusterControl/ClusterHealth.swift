@@ -108,6 +108,8 @@ package struct ClusterCondition: Hashable, Sendable {
     package var awaitsReplicas = false
     /// A sentence for each member whose own `replicas` or `partition` differs from the cluster's.
     package var settingsWarnings: [String] = []
+    /// Nodes of other clusters that this node has recently met.
+    var strangers: [Stranger] = []
     /// New cluster-wide settings that all members have, and that have not taken effect everywhere yet.
     var settingsBeingAdopted: String?
     var awaitedSlices: AwaitedSlices?

@@ -87,6 +87,7 @@ extension ControlPlane {
                 """
             )
         }
+        condition.strangers = membership.strangers(now: now.instant)
         condition.isBelowDiskTierVersion = isBelowDiskTierVersion
         condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }

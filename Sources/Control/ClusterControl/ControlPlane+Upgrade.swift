@@ -120,6 +120,11 @@ extension ControlPlane {
         else {
             if hello.lane == .control, case .seeking = membership.phase {
                 withMembership(&call) { $0.noteMemberCall(from: hello.origin, now: $1, effects: &$2) }
+            } else if hello.lane == .control, let origin = hello.origin, let addressee = hello.addressee,
+                addressee != log.id, hello.supportedVersion >= .fourth
+            {
+                // Release 0.4 would take the hello for an invitation to merge.
+                withMembership(&call) { $0.noteMisdirectedCall(by: hello.node, from: origin, now: $1, effects: &$2) }
             }
             return .none
         }

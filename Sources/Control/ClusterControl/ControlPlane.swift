@@ -111,6 +111,7 @@ package struct ControlPlane: ~Copyable {
         )
         if memory.hasUnreportedWrites { local.log.reportAllSlicesAsWritten() }
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
+        let clusterID = local.log.table.clusterID ?? memory.clusterID
         localLog = consume local
         let replication = configuration.replication
         let configured = ClusterSettings(
@@ -132,6 +133,8 @@ package struct ControlPlane: ~Copyable {
         membership.clusterRules = configuration.rules
         membership.listenMilliseconds = configuration.listenMilliseconds
         membership.wasMember = memory.members != nil || stored.snapshot.index > 0
+        membership.clusterID = clusterID
+        membership.rememberedIDs = Set((memory.members ?? []).compactMap(\.id))
         membership.hasQuorumAlone = voters == [own.id]
         membership.ringAbsenceMilliseconds = configuration.changeable.rereplicationDelayMilliseconds
         self.membership = Membership(
@@ -283,6 +286,7 @@ package struct ControlPlane: ~Copyable {
             refreshLogMembers(&call)
             areMembersSettled = areAllWell
         }
+        membership.setClusterID(clusterID)
         advanceRecovery(&call)
         advanceProfile(&call)
         noteSeeking(&call)

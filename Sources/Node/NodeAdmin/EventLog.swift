@@ -182,6 +182,11 @@ package final class EventLog: Sendable {
         case .left(_, let name): logger.notice("member \(name) left", metadata: ["member": "\(name)"])
         case .forgotten(_, let name): logger.notice("member \(name) forgotten", metadata: ["member": "\(name)"])
         case .refutedOwn: logger.info("refuted a suspicion of this node")
+        case .rejectedStranger(let stranger):
+            logger.warning(
+                "ignoring a node of another cluster with the same name; give each cluster its own cluster.name",
+                metadata: ["name": "\(stranger.name)", "endpoint": "\(stranger.endpoint)"]
+            )
         case .rejectedCluster(let name, let endpoint):
             logger.warning(
                 "rejected a node from another cluster",

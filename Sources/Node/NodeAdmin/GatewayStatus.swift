@@ -66,7 +66,7 @@ package final class GatewayStatus: GatewayObserver {
         let message: Logger.Message =
             isFollowed
             ? "changed to another cluster, because no node of the previous one responds"
-            : "ignoring a node of another cluster; unless the cluster was recreated, correct the seeds of all gateways"
+            : "ignoring a node of another cluster; unless the cluster was recreated or the address reused, correct the seeds"
         logger.warning(message, metadata: ["address": "\(address)"])
     }
 

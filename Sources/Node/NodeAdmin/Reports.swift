@@ -141,6 +141,8 @@ extension EventReport {
         case .brakeEnded(let end): detail = "\(end)"
         case .refutedOwn(let liveness): detail = "this node was reported as \(liveness)"
         case .rejectedCluster(let name, let endpoint): detail = "cluster \(name) at \(endpoint)"
+        case .rejectedStranger(let stranger):
+            detail = "\(stranger.name) at \(stranger.endpoint) belongs to another cluster with the same name"
         case .rejectedName(let name, let endpoint): detail = "name \(name) at \(endpoint) is already in use"
         case .rejectedVersion(let name, let endpoint, let supported, let required):
             detail = """

@@ -103,7 +103,8 @@ final class GatewayLoop {
 
     private func carryOut(_ effect: TopologyFollower.Effect, _ now: Instant) {
         switch effect {
-        case .resolve(let seed): _ = resolver.resolve(seed)
+        case .resolve(let seed):
+            if !resolver.resolve(seed) { follower.resolved(seed, to: [], now: loop.now.instant) }
         case .connect(let address):
             lastFailure = lastFailure.isEmpty ? "\(address) does not respond" : lastFailure
             do throws(SystemError) {

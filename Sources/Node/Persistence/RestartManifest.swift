@@ -16,7 +16,7 @@ package struct RestartManifest: Sendable {
     private enum Tag: UInt8 {
         case node = 1
         case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile, eventLoop
-        case keptDelete, droppedDelete
+        case keptDelete, droppedDelete, nodeID
     }
 
     /// The store's memory and its checkpoint.
@@ -101,6 +101,7 @@ package struct RestartManifest: Sendable {
         if let droppedAt = deletes.droppedAt { field(.droppedDelete) { $0.appendInteger(droppedAt.nanoseconds) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         for node in knownNodes.addresses { field(.nodes) { $0.appendShortText(node.description) } }
+        for id in knownNodes.ids { field(.nodeID) { $0.append(id) } }
         for seed in knownNodes.seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
         if let flags {
             field(.flags) {
@@ -157,6 +158,7 @@ package struct RestartManifest: Sendable {
             case .routes: routes = try KeptRoutes(&field)
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .nodes: if let node = Endpoint(try field.shortText()) { knownNodes.addresses.append(node) }
+            case .nodeID: knownNodes.ids.append(try field.nodeID())
             case .seed: knownNodes.seeds.append(try field.text())
             case .keptDelete: deletes.deletes.append(try KeptDelete(&field))
             case .droppedDelete: deletes.droppedAt = Instant(nanoseconds: try field.integer())

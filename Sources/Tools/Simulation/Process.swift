@@ -265,7 +265,9 @@ final class SimulatedNode {
     let host: String
     /// The node's name in the cluster.
     var name: String
-    let endpoint: Endpoint
+    var endpoint: Endpoint
+    /// It belongs to a cluster of `addCluster`.
+    var isStranger = false
     var role = Role.member
     var clock: MachineClock
     var process: Process?

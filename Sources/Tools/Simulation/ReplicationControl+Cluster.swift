@@ -35,6 +35,18 @@ extension ReplicationControl {
                 + " run 2500; moveClients; run 500; heal; settle 20000"
         ),
         ReplicationControl(
+            "mergesNeedSeeds",
+            NodeRules(cluster: .without(\.mergesNeedSeeds)),
+            breaks: .separateClusters,
+            like: "two clusters swap addresses"
+        ),
+        ReplicationControl(
+            "gatewaysSwitchBySeeds",
+            NodeRules(cluster: .without(\.gatewaysSwitchBySeeds)),
+            breaks: .oneClusterOfGateways,
+            like: "gateways find another cluster at a node's address"
+        ),
+        ReplicationControl(
             "forkDetection",
             NodeRules(cluster: .without(\.detectsForks)),
             breaks: .oneHolder,

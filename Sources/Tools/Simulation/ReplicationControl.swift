@@ -23,6 +23,8 @@ package enum Invariant: String, Sendable {
     case fullDrain = "A9"
     case equalRings = "A6"
     case oneCluster = "TWO CLUSTERS"
+    /// Clusters with unrelated seeds exchange no members.
+    case separateClusters = "MERGED"
     /// Gateways with the same seeds use the same cluster.
     case oneClusterOfGateways = "WRONG CLUSTER"
     /// All slices are served soon after a fault.

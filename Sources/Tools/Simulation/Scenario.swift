@@ -73,6 +73,8 @@ package struct Scenario: Sendable {
         case delayFeeds(UInt64)
         /// So many new machines form a second cluster.
         case addCluster(Int)
+        /// Both machines are killed, and each gets the address of the other.
+        case swapAddresses(Int, Int)
 
         /// A hot restart begins.
         case restart(Int)
@@ -389,6 +391,7 @@ extension Scenario {
         case .hotRestartGateways: world.hotRestartGateways()
         case .setGatewaySeeds(let indices): world.gatewaySeeds = indices
         case .delayFeeds(let milliseconds): world.delayFeeds(milliseconds: milliseconds)
+        case .swapAddresses(let left, let right): world.swapAddresses(left, right)
         case .addCluster(let count): world.addCluster(of: count)
         case .restart(let index): world.restart(index)
         case .awaitSuccessor(let index, let limit): world.awaitSuccessor(index, within: limit)
@@ -455,7 +458,7 @@ extension Scenario {
 
     /// The scenarios that are run by name.
     package static let all =
-        basics + recoveries + restarts + ofGateways + cacheAside + diskTier + outages + ofLargeClusters
+        basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + ofLargeClusters
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

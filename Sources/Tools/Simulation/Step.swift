@@ -18,6 +18,7 @@ extension Scenario.Step {
         case slowDisk, setClock, slewClock, install, setReplicas, setPartition, setFenceDelay, awaitVersion
         case awaitReplicas, cacheAsideOn, cacheAsideOff, race, referenceLoad, breakDisk, backUpDisk, restoreDisk
         case copyDisk, burst, readBursts, checkBursts, expectRecovered, outageRace, nearRace, diskRace
+        case swapAddresses
     }
 
     /// The step as a schedule names it.
@@ -67,6 +68,7 @@ extension Scenario.Step {
         case .hotRestartGateways: "hotRestartGateways"
         case .setGatewaySeeds(let nodes): (["setGatewaySeeds"] + nodes.map(name)).joined(separator: " ")
         case .delayFeeds(let milliseconds): "delayFeeds \(milliseconds)"
+        case .swapAddresses(let left, let right): "swapAddresses \(name(left)) \(name(right))"
         case .addCluster(let count): "addCluster \(count)"
         case .restart(let node): "restart \(name(node))"
         case .awaitSuccessor(let node, let limit): "awaitSuccessor \(name(node)) \(limit)"
@@ -169,6 +171,7 @@ extension Scenario.Step {
         case .hotRestartGateways: self = .hotRestartGateways
         case .setGatewaySeeds: self = .setGatewaySeeds(try words.nodes())
         case .delayFeeds: self = .delayFeeds(try words.number("a time"))
+        case .swapAddresses: self = .swapAddresses(try words.node(), try words.node())
         case .addCluster: self = .addCluster(Int(try words.number("a number of nodes", in: 1...8)))
         case .restart: self = .restart(try words.node())
         case .awaitSuccessor: self = .awaitSuccessor(try words.node(), try words.number("a time"))
@@ -258,7 +261,7 @@ extension Scenario.Step {
             nodes
         case .limitSavedStore(let node, _): [node]
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
-            .copyDisk(let left, let right):
+            .copyDisk(let left, let right), .swapAddresses(let left, let right):
             [left, right]
         case .run, .settle, .addNode, .heal, .loseZone, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow,
             .late,

@@ -137,19 +137,6 @@ extension World {
         return isFeed ? network.feedsResumeAt - time : 0
     }
 
-    /// Starts so many blank machines, seeded only with each other.
-    func addCluster(of count: Int) {
-        let indices = (0..<count).map { _ in addNode() }
-        for index in indices { nodes[index].role = .outsider(seeds: indices) }
-        for index in indices { start(index) }
-    }
-
-    /// No schedule stops all members beside a second cluster, so a gateway with clients has no reason to follow that.
-    private func checkCluster(of topology: Topology, at process: Process) {
-        let other = nodes.first { node in !node.isMember && topology.peers.contains { $0.cluster == node.endpoint } }
-        if let other, process.isOpen { fail("WRONG CLUSTER: \(process.node.name) sends requests to \(other.name)") }
-    }
-
     // MARK: - The gateway's end
 
     /// Carries out what the follower wants done.

@@ -53,6 +53,7 @@ extension World {
         configuration.newestVersion = node.program
         if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
+        if node.program < .fourth { configuration.rules.mergesNeedSeeds = false }
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices
         var membership = MembershipConfiguration()
@@ -137,12 +138,13 @@ extension World {
         for node in members { start(node.index) }
     }
 
-    /// The second machine is named by its host name, the others by address. A cluster's only seed has no seeds itself.
+    /// The second machine and those of a second cluster are named by their host names, the others by address. A cluster's
+    /// only seed has no seeds itself.
     private func seedList(of node: SimulatedNode) -> [HostAndPort] {
         let indices = if case .outsider(let clones) = node.role { clones } else { seeds }
         if indices == [node.index] { return [] }
         return indices.map {
-            HostAndPort(host: $0 == 1 ? nodes[$0].host : nodes[$0].endpoint.address.description, port: 11_311)
+            HostAndPort(host: $0 == 1 || node.isStranger ? nodes[$0].host : nodes[$0].endpoint.address.description, port: 11_311)
         }
     }
 

@@ -4,8 +4,8 @@ import PeerProtocol
 /// Which cluster a gateway belongs to.
 ///
 /// Gateways on different clusters would serve each other stale values. A gateway therefore begins with the cluster of the
-/// lowest seed address that responds, and follows another cluster only when no node of its own responds. It recognizes its
-/// cluster by the ids of the nodes, which every release sends.
+/// lowest seed address that responds, and follows another cluster only when no node of its own responds and a seed names
+/// the other. It recognizes its cluster by the ids of the nodes, which every release sends: addresses are reused.
 struct ClusterChoice {
     /// What to do about an update from an unknown node.
     enum Decision: Equatable {
@@ -22,8 +22,11 @@ struct ClusterChoice {
     private let rules: ClusterRules
     /// The cluster addresses of the nodes: from the last update, or until then from the previous process.
     private(set) var addresses: [Endpoint]
-    /// Empty until the first update.
-    private var ids: [NodeID] = []
+    /// Their ids. Empty until the first update if the previous process passed none.
+    private(set) var ids: [NodeID]
+    private(set) var hasUpdate = false
+    /// The unknown nodes that have responded since the last update, and when each first did. Looked up only.
+    private var strangers: [Endpoint: (node: NodeID, since: Instant)] = [:]
     private var hasIgnoredCluster = false
 
     /// Other seeds than those of the previous process may mean another cluster, so its nodes are then forgotten.
@@ -31,16 +34,28 @@ struct ClusterChoice {
         self.rules = rules
         let hasNewSeeds = !previous.seeds.isEmpty && Set(previous.seeds) != Set(seeds)
         addresses = hasNewSeeds && rules.newSeedsResetGateways ? [] : previous.addresses
+        ids = addresses.isEmpty || !rules.gatewaysSwitchBySeeds ? [] : previous.ids
     }
 
     /// Whether any cluster will do.
     var isOpen: Bool { addresses.isEmpty }
 
-    var hasUpdate: Bool { !ids.isEmpty }
-
-    /// Until the first update, only the remembered addresses identify the cluster.
+    /// False if only the node's update can tell.
     func isMember(_ node: NodeID, at address: Endpoint) -> Bool {
-        hasUpdate ? ids.contains(node) : isOpen || addresses.contains(address)
+        ids.isEmpty ? isOpen || addresses == [address] : ids.contains(node)
+    }
+
+    /// Returns whether this unknown node is new at the address.
+    mutating func noteStranger(_ node: NodeID, at address: Endpoint, now: Instant) -> Bool {
+        guard strangers[address]?.node != node else { return false }
+        strangers[address] = (node, now)
+        return true
+    }
+
+    /// Without ids, most of the nodes must be at remembered addresses.
+    private func isOwn(_ update: TopologyUpdate) -> Bool {
+        guard ids.isEmpty else { return update.nodes.contains { ids.contains($0.nodeGeneration.node) } }
+        return 2 * update.nodes.count { addresses.contains($0.cluster) } > max(addresses.count, update.nodes.count)
     }
 
     /// The addresses to try, in order: the members at random, the one that has just failed last, and then the other seeds.
@@ -57,9 +72,15 @@ struct ClusterChoice {
     }
 
     /// - Parameter isClusterGone: no known node has responded for a whole round of attempts.
-    mutating func decide(about update: TopologyUpdate, isClusterGone: Bool) -> Decision {
-        if update.nodes.contains(where: { isMember($0.nodeGeneration.node, at: $0.cluster) }) { return .follow }
-        guard isClusterGone || !rules.gatewaysKeepCluster else {
+    mutating func decide(
+        about update: TopologyUpdate,
+        from address: Endpoint,
+        seeds: GatewaySeeds,
+        isClusterGone: Bool
+    ) -> Decision {
+        if isOwn(update) { return .follow }
+        let isSeed = strangers[address].map { seeds.include(address, since: $0.since) } ?? false
+        guard isClusterGone || !rules.gatewaysKeepCluster, isSeed || !rules.gatewaysSwitchBySeeds else {
             return .ignore(isFirst: !exchange(&hasIgnoredCluster, with: true))
         }
         hasIgnoredCluster = false
@@ -68,5 +89,6 @@ struct ClusterChoice {
 
     mutating func adopt(_ update: TopologyUpdate) {
         (addresses, ids) = (update.nodes.map(\.cluster), update.nodes.map(\.nodeGeneration.node))
+        (hasUpdate, strangers) = (true, [:])
     }
 }

@@ -2,31 +2,59 @@ import ClusterCore
 
 /// A gateway's seeds, and the addresses that they last resolved to.
 struct GatewaySeeds {
+    private struct Result {
+        /// Those of the last lookup that found any.
+        var addresses: [Endpoint] = []
+        /// When the last lookup began; nil if it has failed.
+        var validAt: Instant?
+    }
+
     private static let resolveMilliseconds: UInt64 = 1000
 
     let names: [HostAndPort]
-    /// Looked up only. A name that could not be resolved yet has no addresses; one without a result has no entry.
-    private var resolved: [HostAndPort: [Endpoint]] = [:]
+    /// Looked up only. A name whose first lookup has not ended has no entry.
+    private var results: [HostAndPort: Result] = [:]
+    /// When the lookups began that are under way, one per name.
+    private var openLookups: [HostAndPort: Instant] = [:]
     private var resolveAt = Instant(nanoseconds: 0)
 
     init(_ names: [HostAndPort]) { self.names = names }
 
     /// Sorted, so that the order of a set has no effect.
-    var addresses: [Endpoint] { Set(names.flatMap { resolved[$0] ?? [] }).sorted() }
+    ///
+    /// - Parameter includesOutdated: with the earlier addresses of names that no longer resolve.
+    func addresses(includesOutdated: Bool) -> [Endpoint] {
+        let usable = names.compactMap { results[$0] }.filter { includesOutdated || $0.validAt != nil }
+        return Set(usable.flatMap(\.addresses)).sorted()
+    }
 
-    var hasAllResults: Bool { names.allSatisfy { resolved[$0] != nil } }
+    var hasAllResults: Bool { names.allSatisfy { results[$0] != nil } }
 
-    /// The names that are to be resolved now.
+    /// Whether a seed is this address, or has resolved to it in a lookup that began at that time or later.
+    func include(_ address: Endpoint, since time: Instant) -> Bool {
+        names.contains { name in
+            guard let result = results[name], let validAt = result.validAt else { return false }
+            return result.addresses.contains(address) && (validAt >= time || IPAddress(name.host) != nil)
+        }
+    }
+
+    /// Makes all names due.
+    mutating func expire() { resolveAt = Instant(nanoseconds: 0) }
+
+    /// The names that are to be resolved now. Each needs a call of `note`.
     mutating func takeDue(at now: Instant) -> [HostAndPort] {
         guard resolveAt <= now else { return [] }
         resolveAt = now.advanced(byMilliseconds: Self.resolveMilliseconds)
-        return names
+        let due = names.filter { openLookups[$0] == nil }
+        for name in due { openLookups[name] = now }
+        return due
     }
 
     /// Returns whether the result is new. If it has no addresses, the earlier ones stay.
     mutating func note(_ addresses: [Endpoint], of name: HostAndPort) -> Bool {
-        if let earlier = resolved[name], addresses.isEmpty || Set(addresses) == Set(earlier) { return false }
-        resolved[name] = addresses
-        return true
+        let (earlier, began) = (results[name]?.addresses, openLookups.removeValue(forKey: name))
+        results[name] =
+            addresses.isEmpty ? Result(addresses: earlier ?? []) : Result(addresses: addresses, validAt: began)
+        return earlier.map { !addresses.isEmpty && Set(addresses) != Set($0) } ?? true
     }
 }

@@ -6,6 +6,10 @@ package struct KnownNodes: Hashable, Sendable {
     package var addresses: [Endpoint]
     /// The seeds that led to them. Release 0.3 passes none.
     package var seeds: [String]
+    /// The ids of the nodes. Release 0.4 passes none.
+    package var ids: [NodeID]
 
-    package init(addresses: [Endpoint] = [], seeds: [String] = []) { (self.addresses, self.seeds) = (addresses, seeds) }
+    package init(addresses: [Endpoint] = [], seeds: [String] = [], ids: [NodeID] = []) {
+        (self.addresses, self.seeds, self.ids) = (addresses, seeds, ids)
+    }
 }

@@ -8,6 +8,7 @@ package import PeerProtocol
 /// `ClusterChoice` decides which nodes it may follow.
 package struct TopologyFollower {
     package enum Effect {
+        /// `resolved` must follow, also after a failure.
         case resolve(HostAndPort)
         /// Open the connection and send a hello. `connected` or `disconnected` follows.
         case connect(Endpoint)
@@ -99,7 +100,7 @@ package struct TopologyFollower {
 
     /// For the next process.
     package var knownNodes: KnownNodes {
-        KnownNodes(addresses: cluster.addresses, seeds: seeds.names.map(\.description))
+        KnownNodes(addresses: cluster.addresses, seeds: seeds.names.map(\.description), ids: cluster.ids)
     }
 
     package var nextDeadline: Instant {
@@ -129,6 +130,7 @@ package struct TopologyFollower {
         guard case .connecting = state, let lastAddress else { return }
         isCallingMember = cluster.isMember(node, at: lastAddress)
         if isCallingMember, cluster.hasUpdate { noteResponse(at: now) }
+        if !isCallingMember, cluster.noteStranger(node, at: lastAddress, now: now) { seeds.expire() }
         ask(0, now, &effects)
     }
 
@@ -171,9 +173,10 @@ package struct TopologyFollower {
 
     /// Whether to follow an unknown node.
     private mutating func admit(_ update: TopologyUpdate, _ effects: inout [Effect]) -> Bool {
+        guard let lastAddress else { return false }
         let isGone = condition == .cutOff && round.map { heardAt <= $0.beganAt } ?? true
-        let decision = cluster.decide(about: update, isClusterGone: isGone)
-        if let lastAddress, decision == .changeCluster || decision == .ignore(isFirst: true) {
+        let decision = cluster.decide(about: update, from: lastAddress, seeds: seeds, isClusterGone: isGone)
+        if decision == .changeCluster || decision == .ignore(isFirst: true) {
             effects.append(.reportOtherCluster(at: lastAddress, isFollowed: decision == .changeCluster))
         }
         return decision == .follow || decision == .changeCluster
@@ -192,7 +195,8 @@ package struct TopologyFollower {
             state = .idle(until: resolvedBy)
             return
         }
-        let candidates = cluster.candidates(seeds: seeds.addresses, failed: lastAddress, using: &random)
+        let addresses = seeds.addresses(includesOutdated: !cluster.isOpen)
+        let candidates = cluster.candidates(seeds: addresses, failed: lastAddress, using: &random)
         round = Round(beganAt: now, remaining: candidates[...])
         tryNext(now, &effects)
     }

@@ -1,0 +1,59 @@
+package import ClusterCore
+
+/// A node of another cluster that has the same cluster name and key.
+package struct Stranger: Hashable, Sendable {
+    package var name: String
+    package var endpoint: Endpoint
+
+    package init(name: String, endpoint: Endpoint) { (self.name, self.endpoint) = (name, endpoint) }
+}
+
+/// The senders of recent hellos, one per address, and whether they belong to this node's cluster.
+struct Introductions: Sendable {
+    struct Entry: Sendable {
+        let sender: NodeGeneration
+        let name: String
+        /// Where its datagrams come from.
+        let endpoint: Endpoint
+        /// That address, the advertised one, and those of the contacts at which it has answered.
+        var addresses: Set<Endpoint>
+        /// A lookup that began earlier may describe the previous user of the address.
+        let firstHeard: Instant
+        var lastHeard: Instant
+        /// For the next hello to it.
+        var nonce: UInt32
+        /// It is blank, has no seeds, and has the name and the address of a member.
+        var resemblesMember = false
+        /// This node's decision. Nil while the seeds are being resolved; true is final.
+        var isAccepted: Bool?
+        /// It has found no reason to accept this node.
+        var hasRejected = false
+
+        var isStranger: Bool { isAccepted == false && hasRejected }
+    }
+
+    /// An entry is dropped this long after its last hello.
+    static let keptMilliseconds: UInt64 = 60_000
+    /// Beyond it the oldest entry is dropped, and its sender is checked again at its next hello.
+    static let entriesMax = 512
+
+    /// The least recently heard first.
+    private var entries: [Entry] = []
+
+    func current(at now: Instant) -> ArraySlice<Entry> {
+        entries.drop { now.milliseconds(since: $0.lastHeard) >= Self.keptMilliseconds }
+    }
+
+    subscript(address: Endpoint) -> Entry? { entries.last { $0.addresses.contains(address) } }
+
+    /// Adds an entry, or replaces the one with its endpoint.
+    mutating func store(_ entry: Entry) {
+        entries.removeAll {
+            $0.endpoint == entry.endpoint || entry.lastHeard.milliseconds(since: $0.lastHeard) >= Self.keptMilliseconds
+        }
+        if entries.count == Self.entriesMax { entries.removeFirst() }
+        entries.insert(entry, at: entries.lastIndex { $0.lastHeard <= entry.lastHeard }.map { $0 + 1 } ?? 0)
+    }
+
+    mutating func remove(at endpoint: Endpoint) { entries.removeAll { $0.endpoint == endpoint } }
+}
