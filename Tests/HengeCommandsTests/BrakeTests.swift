@@ -56,7 +56,7 @@ import Testing
         #expect(status.isIncomplete)
         #expect(
             status.text().contains(
-                "\nn2: cannot write the cluster log to disk; the node will not vote until it is\nrestarted\n"
+                "\nn2: cannot write the cluster log to disk; the node does not vote until it can\n"
             )
         )
     }

@@ -67,15 +67,50 @@ class DiskTest(ClusterTest):
     def make(self, count: int, **options) -> Cluster:
         return SmallDisks(support.henge, count, **options)
 
+    def fill_disk(self, cluster: SmallDisks, name: str) -> pathlib.Path:
+        filler = cluster.inside(name) / "filler"
+        with self.assertRaisesRegex(OSError, "No space left"), open(filler, "wb", buffering=0) as file:
+            while True:
+                file.write(bytes(4096))
+        return filler
+
+    def test_after_all_disks_were_full_restarts_are_refused_until_a_quorum_has_space(self) -> None:
+        cluster = self.cluster(4, start=False)
+        voters = ["n1", "n2", "n3"]
+        for name in voters:
+            cluster.start(name)
+        cluster.wait_ready(voters)
+        cluster.wait_settled(voters)
+
+        def failed() -> set[str]:
+            return {member["name"] for member in cluster.status("n1")["members"] if member.get("diskFailed")}
+
+        def wait(what: str, condition: Callable[[], bool]) -> None:
+            nodes.poll(what, time.monotonic() + WAIT_SECONDS, condition)
+
+        fillers = {name: self.fill_disk(cluster, name) for name in voters}
+        # The log grows when a member joins.
+        cluster.start("n4")
+        wait("a failed quorum", lambda: len(failed()) >= 2)
+        fillers.pop("n1").unlink()
+        wait("n1 recovers alone", lambda: failed() == {"n2", "n3"})
+        refusal = cluster.run("restart", via="n1")
+        self.assertEqual(refusal.returncode, 4)
+        self.assertRegex(" ".join(refusal.stderr.split()), "would stop service.* n2, n3")
+        for filler in fillers.values():
+            filler.unlink()
+        wait("all recover", lambda: not failed())
+        cluster.wait_settled()
+        identity = cluster.member("n1", via="n1")["id"]
+        self.assertEqual(cluster.run("restart", via="n1").returncode, 0)
+        self.assertEqual(cluster.member("n1", via="n1")["id"], identity, "the rewritten log is damaged")
+
     def test_a_full_disk_under_each_node_in_turn_is_named_and_the_cluster_goes_on(self) -> None:
         cluster = self.cluster()
         checker, keys = self.filled(cluster, 2_000)
         with load.Load(self.addresses(cluster), keys, checker, seed=support.seed) as running:
             for victim in ("n1", "n2", "n3"):
-                filler = cluster.inside(victim) / "filler"
-                with self.assertRaisesRegex(OSError, "No space left"), open(filler, "wb", buffering=0) as file:
-                    while True:
-                        file.write(bytes(4096))
+                filler = self.fill_disk(cluster, victim)
                 running.progress(2_000)
                 # The log grows when a member goes or comes.
                 other = "n1" if victim == "n3" else "n3"

@@ -40,6 +40,21 @@ import Testing
         #expect(course.raft.nextDeadline == .distantFuture)
     }
 
+    @Test func `once the failed write is on disk, it is acknowledged and later entries are written`() {
+        var course = RaftCourse()
+        func append(after index: UInt64) {
+            let entries = [LogEntry(term: 1, content: .command([1]))]
+            let segment = LogSegment(previousIndex: index, previousTerm: 1, entries: entries)
+            _ = course.receive(.append(segment, commitIndex: 1), from: 2)
+        }
+        append(after: 1)
+        _ = course.act { $0.storageFailed(now: $1, effects: &$2) }
+        append(after: 2)
+        let recovered = course.act { $0.storageRecovered(now: $1, effects: &$2) }.1
+        #expect(course.raft.mayVote && recovered.messages(to: 2) == [.appended(received: 3, stored: 2)])
+        #expect(recovered.writes.map { $0.segment?.previousIndex } == [2])
+    }
+
     @Test func `a leader whose disk fails hands off at once`() {
         var course = RaftCourse.leading()
         let failed = course.act { $0.storageFailed(now: $1, effects: &$2) }.1

@@ -78,7 +78,7 @@ struct StatusText {
         ]
         var notes = status.ring.brake.map { ["rebalance paused: " + Self.rebalancePauseText($0)] } ?? []
         var warnings = status.members.filter(\.diskFailed).map {
-            "\($0.name): cannot write the cluster log to disk; the node will not vote until it is restarted"
+            "\($0.name): cannot write the cluster log to disk; the node does not vote until it can"
         }
         warnings += (status.warnings ?? []).map { "warning: " + $0 }
         notes += warnings.prefix(warningsMax)

@@ -463,15 +463,17 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
-    /// The write under way is on disk and synced.
+    /// The write under way is on disk and synced; after `storageFailed`, as part of a new file.
     package mutating func stored(now: Instant, effects: inout [ClusterLogEffect]) {
-        withRaft(now, &effects) { $0.stored(now: now, effects: &$1) }
+        withRaft(now, &effects) {
+            if $0.hasStorageFailed { $0.storageRecovered(now: now, effects: &$1) } else { $0.stored(now: now, effects: &$1) }
+        }
         // The end of a generation waits for when the voters answered it last.
         if leaseVoter.isEndingAny { reportSilences(now, &effects) }
         finish(now, &effects)
     }
 
-    /// A write or a sync failed: this node votes no more until it starts anew.
+    /// A write or a sync failed: this node does not vote until `stored`.
     package mutating func storageFailed(now: Instant, effects: inout [ClusterLogEffect]) {
         withRaft(now, &effects) { $0.storageFailed(now: now, effects: &$1) }
         finish(now, &effects)

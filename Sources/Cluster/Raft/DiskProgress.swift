@@ -9,6 +9,7 @@ struct DiskProgress: Sendable {
         var lastIndex: UInt64
     }
 
+    /// Under way, or after a failure waiting to be repeated.
     private var write: Write?
     /// The newest ballot that is on disk.
     private(set) var ballot: Ballot
@@ -28,11 +29,11 @@ struct DiskProgress: Sendable {
     }
 
     /// When the write under way began; nil where there is none.
-    var writingSince: Instant? { write?.started }
+    var writingSince: Instant? { hasFailed ? nil : write?.started }
 
     /// How long the last write took, or the age of the write in flight if that is longer.
     func syncMilliseconds(now: Instant) -> UInt64 {
-        max(lastSyncMilliseconds, write.map { now.milliseconds(since: $0.started) } ?? 0)
+        max(lastSyncMilliseconds, writingSince.map { now.milliseconds(since: $0) } ?? 0)
     }
 
     /// Entries after an index are cut off; others may come in their place.
@@ -70,8 +71,11 @@ struct DiskProgress: Sendable {
         self.write = nil
     }
 
-    mutating func fail() {
-        write = nil
-        hasFailed = true
+    mutating func fail() { hasFailed = true }
+
+    /// The time of the failure does not count as that of a sync.
+    mutating func recover(now: Instant) {
+        hasFailed = false
+        write?.started = now
     }
 }

@@ -20,7 +20,7 @@ extension Raft {
     }
 
     /// A write or a sync failed. What is on disk is unknown from here on, whatever a later sync says, so this node
-    /// stores, votes and acknowledges nothing more. A leader hands off first.
+    /// stores, votes and acknowledges nothing until `storageRecovered`. A leader hands off first.
     package mutating func storageFailed(now: Instant, effects: inout [RaftEffect]) {
         guard !disk.hasFailed else { return }
         disk.fail()
@@ -29,6 +29,14 @@ extension Raft {
         case .candidate: follow(nil, now: now)
         case .follower: break
         }
+    }
+
+    /// The whole log, with the write that failed, has been written to a new file and synced. To the other nodes that is the
+    /// same as one slow write.
+    package mutating func storageRecovered(now: Instant, effects: inout [RaftEffect]) {
+        guard disk.hasFailed else { return }
+        disk.recover(now: now)
+        stored(now: now, effects: &effects)
     }
 
     /// Whether the write under way takes longer than a disk should.

@@ -81,7 +81,7 @@ extension ClusterCondition {
     /// Nil if no disk is slow or has failed.
     var diskRemedy: String? {
         let failed = members.filter { $0.isLiving && $0.hasDiskFailed }
-        if !failed.isEmpty { return "repair the disk or free space on \(Self.list(failed)), then restart henge there" }
+        if !failed.isEmpty { return "repair the disk or free space on \(Self.list(failed)); no restart is needed" }
         if slowDisks.isEmpty { return nil }
         return "reduce the disk load on \(Self.list(slowDisks)), or restart henge there with a faster --data-dir"
     }

@@ -82,7 +82,7 @@ extension ControlPlane {
         withLog(&call) { log, now, effects in log.stored(now: now, effects: &effects) }
     }
 
-    /// A write of the log failed: this node votes no more until it starts anew.
+    /// A write of the log failed: this node does not vote until `logStored` or `logReplaced`.
     package mutating func logFailed(_ call: inout ControlCall) {
         call.effects.append(.log(.logFailed))
         withLog(&call) { log, now, effects in log.storageFailed(now: now, effects: &effects) }

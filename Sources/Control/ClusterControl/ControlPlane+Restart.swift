@@ -2,6 +2,8 @@ import CacheNode
 import ClusterCore
 import ClusterLog
 import Membership
+import PeerProtocol
+import Raft
 import SliceTable
 
 // Hot restarts, and what a process takes over from the one before it.
@@ -11,13 +13,15 @@ extension ControlPlane {
 
     /// Why a hot restart cannot begin now; nil if it can.
     ///
-    /// - Parameter mayLoseItems: false if the restart is to be refused when the node has items that cannot be kept or moved.
+    /// - Parameter mayLoseItems: false if the restart is to be refused when the node has items that cannot be kept or moved,
+    ///   or when its slices would go unserved.
     package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) -> String? {
         if lifecycle.isStopping || lifecycle.isAnnouncing { return "the node is already stopping or restarting" }
         if drains.isRunning { return "the node is draining; wait for the drain, or cancel it with 'henge undrain'" }
         guard membership.isJoined, lifecycle.acceptsClients || membership.ownRecord.isWitness else {
             return "the node does not serve clients yet; stop and start it instead"
         }
+        if !mayLoseItems, let obstacle = logObstacle { return obstacle }
         guard keepsStore || mayLoseItems || peers.isAnyoneLeft || replication.summary.items == 0 else {
             return """
                 the new program or settings cannot use this node's memory, and no other node can take its items; pass \
@@ -25,6 +29,21 @@ extension ControlPlane {
                 """
         }
         return nil
+    }
+
+    /// Leases outlast failed disks, but the next process serves only after the cluster log has recorded its generation.
+    private var logObstacle: String? {
+        let voters = log.appliedVoters
+        let present = presentMembers.filter {
+            voters.contains($0.record.id) && ($0.index == PeerTable.ownIndex || peers[$0.index].isControlConnected)
+        }
+        let failed = present.filter { peers[$0.index].report.hasDiskFailed }.map(\.record)
+        let working = Set(present.map(\.record.id)).subtracting(failed.map(\.id))
+        guard !failed.isEmpty, !voters.isQuorum(working.contains) else { return nil }
+        return """
+            a restart would stop service, because too few voters can write the cluster log; repair the disk or free \
+            space on \(failed.map(\.name).sorted().joined(separator: ", ")), or pass --force
+            """
     }
 
     /// Begins a hot restart. `restartObstacle` must be nil.

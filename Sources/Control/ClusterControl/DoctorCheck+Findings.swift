@@ -111,8 +111,8 @@ extension DoctorCheck {
         }
         for member in condition?.members ?? [] where member.isLiving && member.hasDiskFailed {
             let text = """
-                \(member.name) cannot write the cluster log and does not vote: repair the disk or free space, then \
-                restart the node
+                \(member.name) cannot write the cluster log and does not vote: repair the disk or free space; no \
+                restart is needed
                 """
             found.append(DoctorFinding(check: .disk, member: member.name, text: text))
         }

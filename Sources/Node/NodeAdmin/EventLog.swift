@@ -132,7 +132,7 @@ package final class EventLog: Sendable {
             logger.warning("cache-aside is configured but stays off until 'henge upgrade finalize'")
         case .logFailed:
             logger.error(
-                "cannot write the cluster log to disk; this node does not vote until it is restarted",
+                "cannot write the cluster log to disk; this node does not vote until the disk is repaired or has space",
                 metadata: ["data-dir": "\(directory)"]
             )
         case .drainStarted(let slices):

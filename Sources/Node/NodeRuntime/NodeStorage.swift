@@ -3,12 +3,14 @@ package import ClusterCore
 package import Raft
 
 /// Keeps a node's identity, cluster log and keyring. Called on the control thread, so no call may wait for the disk.
+///
+/// A write that has failed is repeated until it succeeds or a later one replaces it. On success, `done` is called again.
 package protocol NodeStorage: AnyObject, Sendable {
     /// Stores the known members, and whether the cluster has had three, for the next start.
     func remember(sawThree: Bool, peers: [Endpoint])
     /// Stores this for the next start.
     func keep(_ memory: ClusterMemory)
-    /// Stores the data directory's version, in order with the writes of the cluster log. If that fails, so do later writes.
+    /// Stores the data directory's version, in order with the writes of the cluster log. If that fails, later writes wait for it.
     func store(_ version: ClusterVersion)
     /// Writes the cluster keys to disk, and says whether they are there; from any thread.
     func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void)

@@ -22,7 +22,7 @@ final class LogFile: Sendable {
     private struct State {
         var journal: LogJournal
         var descriptor: Int32
-        /// What failed once is not tried again: nobody knows what the disk holds then.
+        /// The file's content is unknown, so only a new file ends the failure. `journal` has all writes.
         var hasFailed = false
         /// Not even a replacement is written.
         var isDisabled = false
@@ -110,7 +110,7 @@ final class LogFile: Sendable {
         try self.init(continuing: journal, in: directory, isSynced: true)
     }
 
-    /// Fails every later write and replacement.
+    /// Fails every write and replacement until `rewrite`.
     func disable() {
         state.withLock { $0.isDisabled = true }
     }
@@ -125,10 +125,11 @@ final class LogFile: Sendable {
     /// - Parameter report: gets the error that makes the log fail.
     func write(_ write: LogWrite, report: (SystemError) -> Void) -> Bool {
         state.withLock { state in
-            if state.hasFailed || state.isDisabled { return false }
             let start = state.journal.length
+            let step = state.journal.take(write)
+            if state.hasFailed || state.isDisabled { return false }
             do throws(SystemError) {
-                switch state.journal.take(write) {
+                switch step {
                 case .append(let bytes): try append(bytes, at: start, to: state.descriptor)
                 case .replace(let bytes): try replace(with: bytes, &state)
                 }
@@ -143,8 +144,8 @@ final class LogFile: Sendable {
     /// Whether the log on disk is this one now.
     func replace(by stored: StoredLog, report: (SystemError) -> Void) -> Bool {
         state.withLock { state in
-            if state.isDisabled { return false }
             state.journal = LogJournal(stored)
+            if state.isDisabled { return false }
             do throws(SystemError) {
                 try replace(with: state.journal.whole(), &state)
                 state.hasFailed = false
@@ -153,6 +154,15 @@ final class LogFile: Sendable {
                 report(error)
             }
             return !state.hasFailed
+        }
+    }
+
+    /// Ends a failure: writes the log, with what has failed, to a new file. A repeated sync of the old one would prove nothing.
+    func rewrite() throws(SystemError) {
+        try state.withLock { state throws(SystemError) in
+            state.journal = LogJournal(state.journal.stored)
+            try replace(with: state.journal.whole(), &state)
+            (state.hasFailed, state.isDisabled) = (false, false)
         }
     }
 

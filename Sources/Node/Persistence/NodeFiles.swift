@@ -14,9 +14,9 @@ package final class NodeFiles: NodeStorage {
     private let data: DataDirectory
     private let logger: Logger
     /// Saving waits for the disk, which the control thread, and with it the serving lease, must not.
-    private let disk = DispatchQueue(label: "henge.identity")
+    private let disk = RetryingQueue(label: "henge.identity")
     /// The cluster log waits for nothing else.
-    private let logDisk = DispatchQueue(label: "henge.log")
+    private let logDisk = RetryingQueue(label: "henge.log")
 
     /// Stores the node's next generation and its keys, so call it only when nothing can refuse the start any more. Every
     /// error has exit code 2.
@@ -63,27 +63,35 @@ package final class NodeFiles: NodeStorage {
     /// Changes `node.json` without waiting for the disk.
     private func update(_ change: (inout NodeIdentity) -> Void) {
         guard data.identity.change(change) else { return }
-        disk.async { [identity = data.identity, logger] in
-            do {
-                try identity.save()
-            } catch {
-                logger.error("cannot save the known cluster members", metadata: ["error": "\(error)"])
-            }
+        disk.async { self.saveIdentity(orLog: "cannot save the known cluster members") }
+    }
+
+    private func saveIdentity(orLog message: Logger.Message) {
+        do {
+            try data.identity.save()
+        } catch {
+            logger.error(message, metadata: ["error": "\(error)"])
+            disk.retry(.identity) { try self.data.identity.save() }
         }
     }
 
     package func store(_ version: ClusterVersion) {
-        logDisk.async { [identity = data.identity, logFile = data.log, logger] in
+        let save: RetryingQueue.Write = { [file = data.identity] in
+            file.change { $0.version = version }
+            try file.save()
+        }
+        logDisk.async { [self] in
             // The version is lowered only after the log was cleared, and that may have failed.
-            if version < identity.value.version, logFile.hasFailed { return }
-            identity.change { $0.version = version }
+            if version < identity.version, data.log.hasFailed { return logDisk.retry(.version, save) }
+            logDisk.cancelRetry(of: .version)
             do {
-                try identity.save()
+                try save()
             } catch {
                 // An older program could still open the directory, and would overwrite a log that it cannot read.
-                logFile.disable()
+                data.log.disable()
+                logDisk.retry(.version, save)
                 logger.error(
-                    "cannot save the cluster version; repair the disk and restart this node",
+                    "cannot save the cluster version; repair the disk or free space",
                     metadata: ["error": "\(error)"]
                 )
             }
@@ -91,29 +99,45 @@ package final class NodeFiles: NodeStorage {
     }
 
     package func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void) {
-        disk.async { [directory, logger] in
+        let save: RetryingQueue.Write = { [directory] in
+            try KeyRingFile.save(keyRing, in: directory)
+            done(true)
+        }
+        disk.async { [self] in
+            disk.cancelRetry(of: .keyRing)
             do {
-                try KeyRingFile.save(keyRing, in: directory)
-                done(true)
+                try save()
             } catch {
                 logger.error(
-                    "cannot save the cluster keys; the key change is not applied on this node",
+                    "cannot save the cluster keys; the key change waits for the disk of this node",
                     metadata: ["error": "\(error)"]
                 )
                 done(false)
+                disk.retry(.keyRing, save)
             }
         }
     }
 
     package func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void) {
-        logDisk.async { [logFile = data.log, logger] in done(logFile.write(write) { Self.report($0, to: logger) }) }
+        logDisk.async { [self] in finishLogWrite(data.log.write(write) { Self.report($0, to: logger) }, done) }
     }
 
     package func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void) {
-        logDisk.async { [disk, logFile = data.log, logger] in
+        logDisk.async { [self] in
             // `ClusterMemory.hasUnreportedWrites` must be on disk before the old log is gone.
-            disk.sync {}
-            done(logFile.replace(by: stored) { Self.report($0, to: logger) })
+            if (try? data.identity.save()) == nil { data.log.disable() }
+            finishLogWrite(data.log.replace(by: stored) { Self.report($0, to: logger) }, done)
+        }
+    }
+
+    private func finishLogWrite(_ isStored: Bool, _ done: @escaping @Sendable (Bool) -> Void) {
+        done(isStored)
+        if isStored { return logDisk.cancelRetry(of: .log) }
+        logDisk.retry(.log) { [self] in
+            try data.identity.save()
+            try data.log.rewrite()
+            logger.notice("the cluster log is on disk again; this node can vote")
+            done(true)
         }
     }
 
@@ -127,13 +151,9 @@ package final class NodeFiles: NodeStorage {
             $0.raiseGeneration()
             drawn = $0.generation
         }
-        disk.async { [identity = data.identity, logger, generation = drawn] in
-            do {
-                try identity.save()
-            } catch {
-                // The clock makes the next start's generation higher all the same.
-                logger.error("cannot save the node's generation", metadata: ["error": "\(error)"])
-            }
+        disk.async { [generation = drawn] in
+            // After a failure, the clock makes the next start's generation higher all the same.
+            self.saveIdentity(orLog: "cannot save the node's generation")
             done(generation)
         }
     }
@@ -151,12 +171,14 @@ package final class NodeFiles: NodeStorage {
 
     // MARK: - After the node has ended
 
-    /// Returns when everything that was to be remembered is on disk.
-    package func finishSaving() {
-        disk.sync {}
-        logDisk.sync {}
+    /// Returns when everything that was to be remembered is on disk; false if that takes longer than `milliseconds`.
+    @discardableResult
+    package func finishSaving(milliseconds: Int? = nil) -> Bool {
+        for queue in [disk, logDisk] { queue.endRetries() }
         // After a failed save, a saved store would name a generation that the disk does not have.
-        try? data.identity.save()
+        disk.async { try? self.data.identity.save() }
+        let deadline = milliseconds.map { DispatchTime.now() + .milliseconds($0) } ?? .distantFuture
+        return logDisk.wait(until: deadline) && disk.wait(until: deadline)
     }
 
     /// Prepares the data directory for a start as a new node. Throws if the node must not restart itself.
