@@ -22,6 +22,9 @@ package final class HotRestart: Sendable {
         var isLogged = false
     }
 
+    /// How long paused clients wait for the last writes to the data directory.
+    private static let savingMillisecondsMax = 2000
+
     private let image: ProcessImage
     /// These two are nil for a gateway.
     private let files: NodeFiles?
@@ -126,6 +129,16 @@ package final class HotRestart: Sendable {
         await withCheckedContinuation { continuation in queue.async { continuation.resume(returning: body()) } }
     }
 
+    /// The next process must not start before the writes have ended, so the clients are better off at other nodes.
+    private func releaseClients(of process: any Restartable, _ manifest: inout RestartManifest) {
+        logger.error(
+            "the data directory's disk has stalled during a restart; closing the client connections",
+            metadata: ["closed": "\(manifest.connections.count)"]
+        )
+        listeners.refuseClients(at: process.shared.configuration.clientPlaces)
+        for connection in exchange(&manifest.connections, with: []) { Socket.close(connection.descriptor) }
+    }
+
     /// Passes everything to the next process, after this one has ended. Returns only with an error.
     ///
     /// - Parameters:
@@ -148,7 +161,10 @@ package final class HotRestart: Sendable {
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
         manifest.keep(process.shared.keptClients())
         manifest.deletes = process.shared.keptDeletes.contents
-        files?.finishSaving()
+        if let files, !files.finishSaving(milliseconds: Self.savingMillisecondsMax) {
+            releaseClients(of: process, &manifest)
+            files.finishSaving()
+        }
         manifest.isGenerationUnused = plan.generation == manifest.nodeGeneration.generation
         manifest.sockets = listeners.inUse
         manifest.lock = files?.lock

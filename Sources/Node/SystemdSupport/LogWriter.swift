@@ -25,6 +25,10 @@ package final class LogWriter: Sendable {
     /// So many of the last messages are kept for `tail`, and so many bytes of each.
     package static let tailMax = 200
     private static let tailLineBytesMax = 1024
+    /// How long a process waits for the log's reader at its exit, and in a hot restart.
+    package static let exitMillisecondsMax = 5000
+    private static let pauseMillisecondsMax = 250
+    private static let hasStalled = Atomic(false)
 
     private let kept = Mutex<[String]>([])
     private let destination: Destination
@@ -68,9 +72,23 @@ package final class LogWriter: Sendable {
         }
     }
 
-    /// Waits until all that was queued is written: before the process ends.
-    package func flush() {
-        queue.sync {}
+    /// Waits until all that was queued is written, before the process ends. A stalled reader loses the rest.
+    package func flush(milliseconds: Int = LogWriter.exitMillisecondsMax) {
+        let done = DispatchSemaphore(value: 0)
+        queue.async { done.signal() }
+        _ = done.wait(timeout: .now() + .milliseconds(milliseconds))
+    }
+
+    /// The same in a hot restart, while clients wait.
+    package func flushBriefly() { flush(milliseconds: Self.pauseMillisecondsMax) }
+
+    /// Whether standard error takes a line without blocking. Only the first call that fails waits for it.
+    package static func awaitStandardError() -> Bool {
+        var request = pollfd(fd: 2, events: Int16(POLLOUT), revents: 0)
+        let wait = hasStalled.load(ordering: .relaxed) ? 0 : pauseMillisecondsMax
+        let isWritable = poll(&request, 1, Int32(wait)) != 0
+        hasStalled.store(!isWritable, ordering: .relaxed)
+        return isWritable
     }
 
     private func send(_ record: LogRecord) {

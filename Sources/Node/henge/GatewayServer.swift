@@ -113,7 +113,7 @@ enum GatewayServer {
 
         let end = await gateway.ended()
         if case .restarting(let nodes) = end {
-            throw restart.finish(gateway, tasks: restarts.encoded, flushLog: writer.flush) {
+            throw restart.finish(gateway, tasks: restarts.encoded, flushLog: writer.flushBriefly) {
                 $0.knownNodes = nodes
             }
         }

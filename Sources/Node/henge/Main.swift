@@ -8,6 +8,7 @@ import Release
 import Restarts
 import Settings
 import Startup
+import SystemdSupport
 
 /// The program: every command but the node itself is `HengeCommands`'; the node is `Server`.
 @main
@@ -16,10 +17,11 @@ enum Main {
         var arguments = Array(CommandLine.arguments.dropFirst())
         let start: @Sendable (ResolvedSettings) async throws -> Void
         var flags: NodeFlags?
+        let isServer = arguments.first == "serve" || arguments.first == "gateway"
         if arguments.first?.hasPrefix(Preflight.flag) == true {
             let request = arguments.removeFirst().dropFirst(Preflight.flag.count)
             start = { try Preflight.answer(request, UserSwitch($0).resolved) }
-        } else if arguments.first == "serve" || arguments.first == "gateway" {
+        } else if isServer {
             let image = ProcessImage()
             let predecessor = Predecessor(image)
             flags = predecessor.flags
@@ -34,6 +36,10 @@ enum Main {
             start = { _ in preconditionFailure("only 'serve' and 'gateway' start a process") }
         }
         var context = CommandContext.process(version: Release.version, start: start)
+        if isServer {
+            // Warnings about the settings are written while the clients of a hot restart wait.
+            context.complain = { [write = context.complain] in if LogWriter.awaitStandardError() { write($0) } }
+        }
         context.commit = Release.commit
         context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
         context.predictStart = { try StartPlan.predict($0) }

@@ -193,7 +193,7 @@ enum Server {
         let end = await node.ended()
         if case .stopped = end { saveSignal?.protectSaving() }
         if case .restarting(let routes) = end {
-            throw restart.finish(node, tasks: own.encoded, flushLog: writer.flush) { $0.routes = routes }
+            throw restart.finish(node, tasks: own.encoded, flushLog: writer.flushBriefly) { $0.routes = routes }
         }
         status.cancel()
         history.cancel()
