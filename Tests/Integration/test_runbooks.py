@@ -40,6 +40,7 @@ ESSENTIALS = {
     "HengeGatewayErrors": (r"1 gateway", r"denied_total [1-9]", r"links_limit [1-9]"),
     "HengeFalseMisses": (r"reads\s+miss\s+on\s+n1", r'"outage"} [1-9]', r"down +n[23]"),
     "HengeDeletesDropped": (r"dropped\s+on\s+n1", r"dropped_deletes_total [1-9]", r"buffer-memory.*4MiB"),
+    "HengeClientsRefused": (r"closed\s+on\s+n1", r"rejected_total [1-9]", r"max_connections 20$"),
     "HengeOpenMissesOverflow": (r"overflows\s+on\s+n1", r"dropped_total [1-9]", r" 0\.0 ?%.* page$"),
     "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
     "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
@@ -212,6 +213,14 @@ class NetworkFaultTest(FaultTest, NetworkTest):
             with flood(node):
                 self.follow("HengeEvictsYoungItems")
             self.assert_alerts_end()
+
+    @support.long
+    def test_runbook_of_a_client_that_leaks_connections(self) -> None:
+        node = self.watch(3, arguments=("--max-connections", "20")).node("n1")
+        with contextlib.ExitStack() as leaked:
+            with repeating(lambda _: leaked.enter_context(socket.create_connection(node.client, 5)), 0.1):
+                self.follow("HengeClientsRefused")
+        self.assert_alerts_end()
 
     @support.long
     def test_runbook_of_a_client_that_never_refills(self) -> None:

@@ -170,6 +170,18 @@ groups:
           summary: "{{ $labels.node }}{{ $labels.gateway }} in {{ $labels.cluster }} has dropped failed deletes"
           runbook_url: file:///usr/share/henge/runbooks/HengeDeletesDropped.md
 
+      - alert: HengeClientsRefused
+        expr: |
+          (
+            rate(memcached_connections_rejected_total[5m]) > 0 or rate(henge_accept_pauses_total[5m]) > 0
+            or rate(henge_gateway_links_refused_total[5m]) > 0 or rate(henge_stalled_clients_total[5m]) > 0
+          ) * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }}{{ $labels.gateway }} in {{ $labels.cluster }} refuses client connections"
+          runbook_url: file:///usr/share/henge/runbooks/HengeClientsRefused.md
+
       - alert: HengeOpenMissesOverflow
         expr: |
           rate(henge_cache_aside_open_misses_dropped_total[5m])

@@ -462,6 +462,29 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeDeletesDropped.md
       - {alertname: HengeDeletesDropped, eval_time: 30m}
 
+  - name: HengeClientsRefused fires for a node and for a gateway, but not for memcached
+    interval: 1m
+    input_series:
+      - *n1
+      - *g1
+      - {series: 'memcached_connections_rejected_total{job="henge", instance="a"}', values: 0x9 50x40}
+      - {series: 'henge_accept_pauses_total{job="henge", instance="g"}', values: 0x9 1x40}
+      - {series: 'memcached_connections_rejected_total{job="memcached", instance="m"}', values: 0+1x50}
+    alert_rule_test:
+      - {alertname: HengeClientsRefused, eval_time: 9m}
+      - alertname: HengeClientsRefused
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: a, node: n1}
+            exp_annotations:
+              summary: "n1 in shop refuses client connections"
+              runbook_url: file:///usr/share/henge/runbooks/HengeClientsRefused.md
+          - exp_labels: {severity: warning, job: henge, cluster: shop, instance: g, gateway: web1}
+            exp_annotations:
+              summary: "web1 in shop refuses client connections"
+              runbook_url: file:///usr/share/henge/runbooks/HengeClientsRefused.md
+      - {alertname: HengeClientsRefused, eval_time: 20m}
+
   - name: HengeOpenMissesOverflow fires for a node and for a gateway, but not for one burst
     interval: 1m
     input_series:

@@ -93,7 +93,15 @@ package final class AdminServer: Sendable {
         let bootstrap = ServerBootstrap(group: loop)
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelInitializer { channel in
-                guard connections.add(channel) else { return channel.close() }
+                guard connections.add(channel) else {
+                    if connections.takeRefusalLog() {
+                        logger.warning(
+                            "refusing admin connections, because too many others have requests under way",
+                            metadata: ["limit": "\(limits.connectionsMax)"]
+                        )
+                    }
+                    return channel.close()
+                }
                 channel.closeFuture.whenComplete { _ in connections.remove(channel) }
                 return origin(of: channel).flatMapThrowing { origin in
                     let pipeline = channel.pipeline.syncOperations
@@ -171,6 +179,7 @@ final class ConnectionTable: Sendable {
         var feeds: Set<ObjectIdentifier> = []
         /// Those without a request under way, the longest first.
         var idle: [ObjectIdentifier] = []
+        var nextRefusalLog = NIODeadline.distantPast
         var isClosed = false
     }
 
@@ -193,6 +202,15 @@ final class ConnectionTable: Sendable {
             }
             state.channels[ObjectIdentifier(channel)] = channel
             state.idle.append(ObjectIdentifier(channel))
+            return true
+        }
+    }
+
+    /// Whether to log a refused connection; true at most once a minute.
+    func takeRefusalLog() -> Bool {
+        state.withLockedValue { state in
+            guard !state.isClosed, state.nextRefusalLog <= .now() else { return false }
+            state.nextRefusalLog = .now() + .minutes(1)
             return true
         }
     }

@@ -72,6 +72,13 @@ extension ClusterCondition {
         """
     }
 
+    package static func refusalWarning(on place: String) -> String {
+        """
+        client connections were refused or closed on \(place) in the last minute, because of client.max-connections \
+        or another limit: the log there names the limit and the remedy
+        """
+    }
+
     private var requestWarnings: [String] {
         func names(_ problem: RequestProblems) -> String? {
             let affected = members.filter { $0.isLiving && $0.problems.contains(problem) }
@@ -89,7 +96,8 @@ extension ClusterCondition {
             has the reason
             """
         }
-        return [dropped, missing, names(.openMissOverflow).map(Self.openMissWarning)].compactMap(\.self)
+        let refused = names(.refusedClients).map { Self.refusalWarning(on: "\($0) or its gateways") }
+        return [dropped, missing, refused, names(.openMissOverflow).map(Self.openMissWarning)].compactMap(\.self)
     }
 
     private var descriptorWarnings: [String] {

@@ -80,6 +80,7 @@ package final class BridgeCore {
     package func accept(_ client: Connection) {
         guard acceptsClients, sessions.count < context.configuration.connectionsMax else {
             context.counts.refusedConnections += 1
+            if acceptsClients { context.host.log(.refusedClient) }
             return client.close()
         }
         lastSessionID += 1

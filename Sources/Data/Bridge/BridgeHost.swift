@@ -18,6 +18,8 @@ package enum BridgeEvent {
     case available(Side)
     case directClients(String)
     case flushedOldServer
+    /// `connectionsMax` is reached.
+    case refusedClient
 }
 
 /// Why an operator's request was refused, with the remedy.

@@ -1,5 +1,6 @@
 import Bridge
 import ClusterCore
+import Logging
 import Reactor
 import TLS
 
@@ -71,6 +72,7 @@ final class BridgeLoop {
             switch try? Socket.accept(from: listener) {
             case .wouldBlock: return
             case .exhausted, nil:
+                host.logRefusal("cannot accept client connections: raise the open file limit")
                 loop.change(registration, interest: [])
                 return paused.append(registration)
             case .connection(let descriptor, let peer):

@@ -22,6 +22,7 @@ final class RuntimeHost: BridgeHost {
     /// The sides whose names are being looked up again.
     private var resolving: Set<Side> = []
     private var logins: LoginDesk?
+    private var nextRefusalLog = Instant(nanoseconds: 0)
 
     init(_ plan: BridgePlan, directory: String, logger: Logger) throws(SystemError) {
         let loop = try EventLoop()
@@ -118,6 +119,14 @@ final class RuntimeHost: BridgeHost {
 
     // MARK: - The log
 
+    /// At most one line a minute.
+    func logRefusal(_ message: Logger.Message) {
+        let now = sockets.loop.now.instant
+        guard nextRefusalLog <= now else { return }
+        nextRefusalLog = now.advanced(byMilliseconds: 60_000)
+        logger.warning(message)
+    }
+
     func log(_ event: BridgeEvent) {
         switch event {
         case .entered(let phase): logger.notice("phase changed", metadata: ["phase": "\(phase.rawValue)"])
@@ -129,6 +138,8 @@ final class RuntimeHost: BridgeHost {
                 "direct clients of the old server cause stale values; point them at the bridge",
                 metadata: ["clients": "\(clients)"]
             )
+        case .refusedClient:
+            logRefusal("refusing client connections: look for a client that leaks them, or raise --max-connections")
         case .flushedOldServer: logger.notice("flushed the old server")
         }
     }

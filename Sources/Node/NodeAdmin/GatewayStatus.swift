@@ -18,7 +18,7 @@ package final class GatewayStatus: GatewayObserver {
     private let notifier: ServiceNotifier
     private let logger: Logger
     private let events: EventLog
-    private let hasOverflow = Atomic(false)
+    private let problems = Mutex<RequestProblems>([])
     private let state = Mutex((condition: TopologyFollower.Condition.starting, text: "connecting", isStopping: false))
 
     package init(running: RunningSettings, notifier: ServiceNotifier, logger: Logger) {
@@ -35,8 +35,12 @@ package final class GatewayStatus: GatewayObserver {
     }
 
     private var warnings: [String] {
-        guard hasOverflow.load(ordering: .relaxed) else { return [] }
-        return ["warning: " + ClusterCondition.openMissWarning(on: "this gateway")]
+        let present = problems.withLock { $0 }
+        let texts: [(problem: RequestProblems, text: String)] = [
+            (.openMissOverflow, ClusterCondition.openMissWarning(on: "this gateway")),
+            (.refusedClients, ClusterCondition.refusalWarning(on: "this gateway")),
+        ]
+        return texts.filter { present.contains($0.problem) }.map { "warning: " + $0.text }
     }
 
     /// For the service manager.
@@ -95,7 +99,7 @@ package final class GatewayStatus: GatewayObserver {
     /// Reports `RequestProblems`, until it is cancelled. A node warns of those that a `GatewayReport` has.
     package func watchProblems(of gateway: Gateway) async {
         await ProblemWatch(shared: gateway.shared, logger: logger).run { problems in
-            hasOverflow.store(problems.contains(.openMissOverflow), ordering: .relaxed)
+            self.problems.withLock { $0 = problems }
             if !state.withLock({ $0.isStopping }) { notifier.status(summary) }
         }
     }

@@ -13,6 +13,7 @@ struct ProblemWatch {
     private static let logMilliseconds: UInt64 = 60_000
     /// For how long a false miss counts as recent.
     private static let falseMissMilliseconds: UInt64 = 10_000
+    private static let refusalMilliseconds: UInt64 = 60_000
 
     let shared: SharedState
     let logger: Logger
@@ -23,6 +24,7 @@ struct ProblemWatch {
         var (droppedMisses, falseMisses, loggedDrops): (UInt64, UInt64, UInt64) = (0, 0, 0)
         let start = Instant(nanoseconds: 0)
         var (missLogAt, dropLogAt, falseMissesUntil) = (start, start, start)
+        var (refusalLog, refusals, refusalsUntil) = (RefusalLog(), 0 as UInt64, start)
         while !Task.isCancelled {
             let now = SystemClock.monotonic()
             var problems: RequestProblems = []
@@ -52,6 +54,12 @@ struct ProblemWatch {
                     notBefore: &dropLogAt
                 )
             }
+            refusalLog.advance(to: now, shared, logger)
+            let refused = shared.refusedConnectionCount + gateways.refusalReports
+            if exchange(&refusals, with: refused) != refused {
+                refusalsUntil = now.advanced(byMilliseconds: Self.refusalMilliseconds)
+            }
+            if now < refusalsUntil { problems.insert(.refusedClients) }
             if exchange(&reported, with: problems) != problems { changed(problems) }
             try? await Task.sleep(for: table.count > 0 || !problems.isEmpty ? Self.interval.inUse : Self.interval.idle)
         }

@@ -18,6 +18,7 @@ package final class GatewayRegister: Sendable {
     /// What the gateways have reported.
     package struct Problems: Sendable {
         package var falseMissReports: UInt64 = 0
+        package var refusalReports: UInt64 = 0
         package var deleteDroppedAt: Instant?
     }
 
@@ -27,6 +28,8 @@ package final class GatewayRegister: Sendable {
     let linksMax = Atomic<Int>(0)
     /// Links that were closed because of the limit, or because of a frame that a gateway may not send.
     let refusedCount = Atomic<UInt64>(0)
+    /// Of those, the ones because of the limit.
+    let overLimitCount = Atomic<UInt64>(0)
     private let keys = Mutex<[ClusterKey: GatewayKey]>([:])
     private let latencies = Mutex(GatewayLatencies())
     private let reported = Mutex(Problems())
@@ -59,6 +62,7 @@ package final class GatewayRegister: Sendable {
         latencies.withLock { $0.add(report) }
         reported.withLock { problems in
             if report.hasFalseMisses { problems.falseMissReports += 1 }
+            if report.hasRefusedClients { problems.refusalReports += 1 }
             guard let age = report.droppedDeleteAgeMilliseconds.map({ UInt64($0) * 1_000_000 }) else { return }
             let droppedAt = Instant(nanoseconds: now.nanoseconds - min(age, now.nanoseconds))
             problems.deleteDroppedAt = max(droppedAt, problems.deleteDroppedAt ?? droppedAt)
@@ -70,6 +74,7 @@ package final class GatewayRegister: Sendable {
         if linkCount.add(1, ordering: .relaxed).newValue <= linksMax.load(ordering: .relaxed) { return true }
         linkCount.subtract(1, ordering: .relaxed)
         refusedCount.add(1, ordering: .relaxed)
+        overLimitCount.add(1, ordering: .relaxed)
         return false
     }
 

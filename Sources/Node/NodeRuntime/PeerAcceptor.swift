@@ -51,6 +51,7 @@ final class PeerAcceptor {
         for _ in 0..<Self.acceptsPerTurnMax {
             guard let descriptor = group.accept(from: listener) else { return }
             guard greetings.count < Self.greetingsMax else {
+                shared.counters.greetingsRefused.add(1, ordering: .relaxed)
                 Socket.close(descriptor)
                 continue
             }

@@ -5,6 +5,8 @@ struct RuntimeCounters: ~Copyable, Sendable {
     let connectionsTotal = Atomic<UInt64>(0)
     let connectionsRejected = Atomic<UInt64>(0)
     let acceptPauses = Atomic<UInt64>(0)
+    /// Connections to the cluster port beyond `PeerAcceptor.greetingsMax`.
+    let greetingsRefused = Atomic<UInt64>(0)
     /// Connections closed because their clients were silent for too long.
     let idleTimeouts = Atomic<UInt64>(0)
     /// Connections closed because the node was paused in the middle of answering.

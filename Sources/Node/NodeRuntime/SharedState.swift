@@ -45,7 +45,7 @@ package final class SharedState: Sendable {
     let logins: Logins?
     private let access: Mutex<Access>
     /// A gateway's `latencies` and `falseMissCount` at its last report.
-    private let reported = Mutex((latencies: Latencies(), falseMisses: 0 as UInt64))
+    private let reported = Mutex((latencies: Latencies(), falseMisses: 0 as UInt64, refusals: 0 as UInt64))
 
     /// What clients are let in by.
     private struct Access {
@@ -141,10 +141,11 @@ package final class SharedState: Sendable {
 
     /// What a gateway has to tell a node since the last call, which is on the same thread.
     func takeGatewayReport() -> GatewayReport? {
-        let present = (latencies: latencies, falseMisses: falseMissCount)
+        let present = (latencies: latencies, falseMisses: falseMissCount, refusals: refusedConnectionCount)
         let before = reported.withLock { exchange(&$0, with: present) }
         var report = GatewayReport(from: before.latencies, to: present.latencies)
         report.hasFalseMisses = present.falseMisses != before.falseMisses
+        report.hasRefusedClients = present.refusals != before.refusals
         if let droppedAt = keptDeletes.statistics.droppedAt {
             let age = SystemClock.monotonic().milliseconds(since: droppedAt)
             if age < KeptDeletes.adviceMilliseconds { report.droppedDeleteAgeMilliseconds = UInt32(age) }

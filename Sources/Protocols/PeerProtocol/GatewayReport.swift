@@ -20,8 +20,10 @@ package struct GatewayReport: Hashable, Sendable {
     package var writes = Requests()
     /// Whether a request got no response in time.
     package var hasTimeouts = false
-    /// Whether a read has missed although its item may exist. Peer protocol 16 lacks this and the next field.
+    /// Whether a read has missed although its item may exist. Peer protocol 16 lacks this and the next fields.
     package var hasFalseMisses = false
+    /// Whether a limit has cost a client its connection.
+    package var hasRefusedClients = false
     /// How long ago the gateway last dropped a failed delete, if that was recently. Every report repeats it.
     package var droppedDeleteAgeMilliseconds: UInt32?
 
@@ -34,7 +36,7 @@ package struct GatewayReport: Hashable, Sendable {
             buffer.appendInteger(requests.errors)
         }
         buffer.append(hasTimeouts ? 1 : 0)
-        buffer.append(hasFalseMisses ? 1 : 0)
+        buffer.append(UInt8(hasFalseMisses ? 1 : 0) | (hasRefusedClients ? 2 : 0))
         buffer.appendInteger(droppedDeleteAgeMilliseconds ?? .max)
     }
 
@@ -50,7 +52,8 @@ package struct GatewayReport: Hashable, Sendable {
         writes = try requests()
         hasTimeouts = try fields.integer(UInt8.self) != 0
         guard fields.remaining >= 5 else { return }
-        hasFalseMisses = try fields.integer(UInt8.self) != 0
+        let flags = try fields.integer(UInt8.self)
+        (hasFalseMisses, hasRefusedClients) = (flags & 1 != 0, flags & 2 != 0)
         let age = try fields.integer(UInt32.self)
         droppedDeleteAgeMilliseconds = age == .max ? nil : age
     }

@@ -13,7 +13,9 @@ package struct RequestProblems: OptionSet, Hashable, Sendable {
     package static let falseMisses = RequestProblems(rawValue: 8)
     /// A failed delete could not be kept, and no flush has followed.
     package static let droppedDeletes = RequestProblems(rawValue: 16)
-    static let all: RequestProblems = [.openMissOverflow, .falseMisses, .droppedDeletes]
+    /// A limit has recently cost a client its connection.
+    package static let refusedClients = RequestProblems(rawValue: 128)
+    static let all: RequestProblems = [.openMissOverflow, .falseMisses, .droppedDeletes, .refusedClients]
 }
 
 /// The part of a `NodeReport` that only `status` reads.
