@@ -69,6 +69,11 @@ enum ManualText {
         users, tokens or certificate file starts at the working directory if the file is there, and otherwise at the \
         settings file's directory.
 
+        Quotes and whitespace around a path are removed, and a leading '~' is the home directory. A path with other \
+        quotes, a comma or a '$' is refused. But a path that starts with '/', or that already holds a node's data, is \
+        taken as written, with a warning. No two files of a node may have the same path, so the disk tier's file cannot \
+        be named 'store' in the data directory.
+
         'henge config sample' prints a file with every setting. 'henge config check FILE' reports all errors in a \
         file. 'henge config print' shows the effective value of each setting and its source.
 

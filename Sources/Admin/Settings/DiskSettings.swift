@@ -3,7 +3,7 @@ package struct DiskSettings: Hashable, Sendable {
     package static let sizeBytesRange = (65 << 20)...(1 << 44)
     /// Long enough for a reboot, which would otherwise have the cluster copy the whole disk.
     static let rereplicationDelaySeconds = 15 * 60
-    private static let usualFileName = "items"
+    static let usualFileName = "items"
 
     package private(set) var directory: String?
     /// Only memcached's `ext_path` chooses another name.

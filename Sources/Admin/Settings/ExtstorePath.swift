@@ -1,5 +1,7 @@
 /// The value of memcached's `-o ext_path=FILE:SIZE[:BUCKET]`.
 struct ExtstorePath: Sendable {
+    /// As it was written.
+    let path: String
     let directory: String
     let fileName: String
     let size: String
@@ -11,6 +13,7 @@ struct ExtstorePath: Sendable {
         guard (2...3).contains(fields.count), !fields[1].isEmpty else {
             throw SettingsError("-o ext_path: '\(text)' is not FILE:SIZE, such as /data/file:64G")
         }
+        path = fields[0]
         let file = fields[0].unicodeScalars
         let slash = file.lastIndex(of: "/")
         fileName = String(file[(slash.map(file.index(after:)) ?? file.startIndex)...])

@@ -81,7 +81,7 @@ package struct SettingsLayers: Sendable {
     }
 
     /// With quotes or whitespace removed, these would name another directory, socket, cluster or zone than they did for a
-    /// running node.
+    /// running node. `GivenPath` cleans the paths where that is safe.
     private static let verbatimKeys: Set<String> = [
         "data-dir", "client.unix-socket", "admin.socket", "cluster.name", "zone",
     ]
@@ -122,7 +122,7 @@ package struct SettingsLayers: Sendable {
                 // A cluster name or zone with a control character has never been valid.
                 if text.last == "\r", setting.key == "cluster.name" || setting.key == "zone" { text.removeLast() }
                 if !Self.verbatimKeys.contains(setting.key) { text = text.unwrapped }
-                if text != text.unwrapped {
+                if text != text.unwrapped, setting.pathUse == nil {
                     resolved.notes.append("\(name) has quotes or whitespace at its ends, which are part of the value")
                 }
             }
@@ -271,15 +271,39 @@ package struct ResolvedSettings: Sendable {
     fileprivate mutating func apply(
         _ setting: Setting,
         _ value: SettingValue,
-        _ origin: SettingOrigin
+        _ origin: SettingOrigin,
+        cleansPath: Bool = true
     ) throws(SettingsError) {
         do {
+            var value = value
+            if cleansPath, let use = setting.pathUse {
+                value = .text(try path(value.asString(), for: use, named: setting.key))
+            }
             try setting.apply(value, &settings)
         } catch {
             if case .file = origin { throw error.at("\(origin): \(setting.key)") }
             throw error.at(origin)
         }
         origins[setting.key] = origin
+    }
+
+    private mutating func path(_ text: String, for use: GivenPath.Use, named name: String) throws(SettingsError) -> String {
+        let given = try GivenPath(text, for: use, home: layers.host.home, hasFile: layers.hasFile)
+        if let warning = given.warning { notes.append("\(name): \(warning)") }
+        return given.path
+    }
+
+    /// The paths among memcached's options that are not the value of a setting.
+    private mutating func applyPaths(of options: MemcachedOptions) throws(SettingsError) {
+        func cleaned(_ text: String, _ use: GivenPath.Use, _ flag: String) throws(SettingsError) -> String {
+            do { return try path(text, for: use, named: flag) } catch { throw error.at(flag) }
+        }
+        if let given = options.extstore {
+            let file = try ExtstorePath(cleaned(given.path, .data(suffix: ""), "-o ext_path") + ":" + given.size)
+            settings.disk.place(in: file.directory, fileName: file.fileName)
+        }
+        if let file = options.memoryFile { memoryFile = try cleaned(file, .data(suffix: ".henge/node.json"), "-e") }
+        if let file = options.pidFile { pidFile = try cleaned(file, .output, "-P") }
     }
 
     /// Applies one layer of flags and options.
@@ -292,12 +316,12 @@ package struct ResolvedSettings: Sendable {
             if let earlier = all[..<index].first(where: { $0.key == flag.key }) {
                 throw SettingsError("\(earlier.flag) and \(flag.flag) set the same thing: use only one of them")
             }
-            try apply(setting, .text(flag.text), .flag(flag.flag))
+            let isExtstore = flag.key == "disk.path" && options.extstore != nil
+            try apply(setting, .text(flag.text), .flag(flag.flag), cleansPath: !isExtstore)
         }
         notes += options.warnings
-        if let path = options.extstore { settings.disk.place(in: path.directory, fileName: path.fileName) }
-        memoryFile = options.memoryFile ?? memoryFile
-        (user, pidFile) = (options.user ?? user, options.pidFile ?? pidFile)
+        try applyPaths(of: options)
+        user = options.user ?? user
         guard let port = options.port else { return }
         for index in settings.clientListen.indices { settings.clientListen[index].port = port }
         origins["client.listen"] = .flag("-p")

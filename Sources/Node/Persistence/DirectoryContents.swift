@@ -11,6 +11,10 @@ package struct DirectoryContents {
     /// Enough for the `node.json` of a large cluster.
     private static let trialBytes = 16 << 10
 
+    /// The files that a node creates, replaces or deletes in its data directory.
+    package static let fileNames =
+        ["node.json", "cluster.log", "keyring", "store"].flatMap { [$0, $0 + ".new"] } + [LogFile.damagedName, "lock"]
+
     package let path: String
     /// The node that would start, with its next generation.
     package let identity: NodeIdentity

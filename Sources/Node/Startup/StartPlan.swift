@@ -54,6 +54,7 @@ package struct StartPlan {
         for place in places where !names.insert(place.name).inserted {
             throw CommandError(.usage, "two listeners are set to \(place.name): change one of them")
         }
+        try PathClaims(settings, pidFile: resolved.pidFile).check(logger: logger)
     }
 
     /// A witness may share a settings file with nodes that have a disk tier, but a flag is meant for this process.

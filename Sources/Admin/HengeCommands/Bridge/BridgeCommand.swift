@@ -1,5 +1,6 @@
 import AdminServer
 import ArgumentParser
+import Settings
 
 /// Runs and controls bridges.
 struct BridgeCommand: ParsableCommand {
@@ -23,6 +24,15 @@ struct BridgeCommand: ParsableCommand {
         @OptionGroup var flags: BridgeFlags
 
         func run(in context: CommandContext) async throws -> ExitStatus {
+            var flags = flags
+            do throws(SettingsError) {
+                let use = GivenPath.Use.data(suffix: "/" + BridgeFlags.stateFileName)
+                let given = try GivenPath(flags.dataDir, for: use, home: context.host.home, hasFile: context.hasFile)
+                if let warning = given.warning { context.complain("henge: warning: --data-dir: \(warning)\n") }
+                flags.dataDir = given.path
+            } catch {
+                throw CommandError(.usage, "--data-dir: \(error)")
+            }
             try await context.startBridge(flags)
             return .done
         }
