@@ -172,7 +172,7 @@ class BridgeTest(BridgeCase):
         self.assertIsNone(talk.get("key"))
         self.assertTrue(is_closed(self.connect(bridge.client).socket, 30))
         self.assertEqual(bridge.metrics()["refused_connections_total"], 1)
-        soon("a log line", lambda: "raise --max-connections" in bridge.log.read_text())
+        nodes.poll("a log line", time.monotonic() + 30, lambda: "raise --max-connections" in bridge.log.read_text())
 
     def test_the_api_and_the_metrics_are_as_described(self) -> None:
         tokens = self.files / "tokens"

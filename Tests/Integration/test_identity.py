@@ -232,6 +232,26 @@ class AddressTest(RecipeTest):
         self.assert_steady(cluster, 2)
         self.assert_nothing_lost(cluster)
 
+    def test_two_clusters_stay_apart_when_their_nodes_swap_addresses(self) -> None:
+        pools = {name: self.cluster(2, start=False) for name in ("shop", "blog")}
+        for name, pool in pools.items():
+            recipes.set_seeds(pool.nodes, pool.nodes[:1])
+            self.start_settled(pool, *pool.nodes)
+            recipes.ask(pool.nodes[0], [recipes.set_command(key, name) for key in KEYS])
+            self.stop(pool, pool.nodes[1])
+        shop, blog = pools.values()
+        left, right = shop.nodes[1], blog.nodes[1]
+        left.cluster, right.cluster = right.cluster, left.cluster
+        self.start(blog, right)
+        stranger = f"n2 at {right.cluster_address}, of another cluster"
+        self.wait(shop, "the stranger in the status", lambda: stranger in str(shop.status("n1").get("warnings")))
+        recipes.wipe(left)
+        self.start(shop, left)
+        for name, pool in pools.items():
+            pool.wait_ready()
+            self.assertEqual(len(pool.status("n2")["members"]), 2)
+            self.assertEqual(recipes.read(pool.nodes[1], KEYS), dict.fromkeys(KEYS, name))
+
     @support.long
     def test_all_nodes_restarted_at_new_addresses_serve_again(self) -> None:
         cluster = self.cluster()

@@ -30,7 +30,9 @@ package struct GivenPath: Hashable, Sendable {
         var cleaned = text
         while cleaned != cleaned.unwrapped { cleaned = cleaned.unwrapped }
         var start = ""
-        if let home, cleaned == "~" || cleaned.hasPrefix("~/") { (start, cleaned) = (home, String(cleaned.dropFirst())) }
+        if let home, cleaned == "~" || cleaned.hasPrefix("~/") {
+            (start, cleaned) = (home, String(cleaned.dropFirst()))
+        }
         if let rest = Self.oddity(of: cleaned) {
             throw SettingsError("\(text.debugDescription) has \(rest): write one absolute path, without quotes")
         }

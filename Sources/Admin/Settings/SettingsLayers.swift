@@ -287,7 +287,11 @@ package struct ResolvedSettings: Sendable {
         origins[setting.key] = origin
     }
 
-    private mutating func path(_ text: String, for use: GivenPath.Use, named name: String) throws(SettingsError) -> String {
+    private mutating func path(
+        _ text: String,
+        for use: GivenPath.Use,
+        named name: String
+    ) throws(SettingsError) -> String {
         let given = try GivenPath(text, for: use, home: layers.host.home, hasFile: layers.hasFile)
         if let warning = given.warning { notes.append("\(name): \(warning)") }
         return given.path

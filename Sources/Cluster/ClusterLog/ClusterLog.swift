@@ -466,7 +466,11 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// The write under way is on disk and synced; after `storageFailed`, as part of a new file.
     package mutating func stored(now: Instant, effects: inout [ClusterLogEffect]) {
         withRaft(now, &effects) {
-            if $0.hasStorageFailed { $0.storageRecovered(now: now, effects: &$1) } else { $0.stored(now: now, effects: &$1) }
+            if $0.hasStorageFailed {
+                $0.storageRecovered(now: now, effects: &$1)
+            } else {
+                $0.stored(now: now, effects: &$1)
+            }
         }
         // The end of a generation waits for when the voters answered it last.
         if leaseVoter.isEndingAny { reportSilences(now, &effects) }

@@ -122,12 +122,23 @@ extension Membership {
         }
         contacts.contacts[index].backoffMilliseconds = backoff
         contacts.contacts[index].nextTry = now.advanced(byMilliseconds: max(1, jittered(backoff)))
-        sendHello(to: contact.endpoint, nonce: contact.nonce, seesReceiver: contact.answer != nil, now: now, effects: &effects)
+        sendHello(
+            to: contact.endpoint,
+            nonce: contact.nonce,
+            seesReceiver: contact.answer != nil,
+            now: now,
+            effects: &effects
+        )
         // A seed that has been silent for a while may be behind a firewall that drops UDP. One that answers by UDP and
         // is waiting for the other seeds has a long backoff too, but needs no TCP connection.
         let answersByUDP = isFresh(contact.answer, now: now) && contact.answer?.isStreamed == false
         if backoff > configuration.seedRetryMilliseconds * 2, !answersByUDP {
-            let hello = makeHello(nonce: contact.nonce, seesReceiver: contact.answer != nil, to: contact.endpoint, now: now)
+            let hello = makeHello(
+                nonce: contact.nonce,
+                seesReceiver: contact.answer != nil,
+                to: contact.endpoint,
+                now: now
+            )
             stream(.hello(hello), to: contact.endpoint, target: nil, effects: &effects)
         }
     }
@@ -234,7 +245,13 @@ extension Membership {
             if isReply {
                 beginJoining(sender, at: endpoint, effects: &effects, now: now)
             } else if joinPull == nil {
-                sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: true, now: now, effects: &effects)
+                sendHello(
+                    to: endpoint,
+                    nonce: contacts.invitationNonce,
+                    seesReceiver: true,
+                    now: now,
+                    effects: &effects
+                )
             }
         }
         for index in contacts.contacts.indices where contacts.contacts[index].nextTry <= now {

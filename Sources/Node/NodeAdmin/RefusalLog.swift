@@ -20,7 +20,8 @@ struct RefusalLog {
 
     private static func message(for limit: ClientLimit) -> Logger.Message? {
         switch limit {
-        case .connections: "refused client connections: look for a client that leaks them, or raise client.max-connections"
+        case .connections:
+            "refused client connections: look for a client that leaks them, or raise client.max-connections"
         // The listeners log it, with the system's error.
         case .descriptors: nil
         case .gatewayLinks: "refused connections of gateways: raise the open file limit, or give gateways fewer workers"

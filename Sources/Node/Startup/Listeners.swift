@@ -194,10 +194,11 @@ package final class Listeners: ClientListenerSource {
         }
     }
 
-    /// Closes the client ports until their listeners are asked for.
+    /// Closes the client ports until their listeners are asked for. No thread may be accepting on them.
     package func refuseClients(at places: [ClientPlace]) {
         for place in places.map(ListenAddress.init) {
-            if let descriptor = take(place) { Self.close(descriptor, named: place.name) }
+            let descriptor = take(place) ?? sockets.withLock { $0.used.removeValue(forKey: place.name) }
+            if let descriptor { Self.close(descriptor, named: place.name) }
         }
     }
 }

@@ -144,7 +144,10 @@ extension World {
         let indices = if case .outsider(let clones) = node.role { clones } else { seeds }
         if indices == [node.index] { return [] }
         return indices.map {
-            HostAndPort(host: $0 == 1 || node.isStranger ? nodes[$0].host : nodes[$0].endpoint.address.description, port: 11_311)
+            HostAndPort(
+                host: $0 == 1 || node.isStranger ? nodes[$0].host : nodes[$0].endpoint.address.description,
+                port: 11_311
+            )
         }
     }
 
