@@ -45,6 +45,7 @@ tls:
   keepPlainPort: false
 
 # More settings, such as {client.max-connections: 4096, cache-aside.prefixes: ["page:"]}. They override those of the chart.
+# Give each new cluster its own cluster.name here, because pods of different clusters reuse each other's addresses.
 settings: {}
 
 # How long a pod keeps accepting connections after Kubernetes has begun to remove it from the Service.
