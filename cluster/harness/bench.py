@@ -23,7 +23,7 @@ import subprocess
 import sys
 from typing import Any, Iterator
 
-from . import bench_disk, bench_overload, bench_sizing, bench_special, memcached
+from . import bench_disk, bench_misses, bench_overload, bench_sizing, bench_special, memcached
 from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import Pinning, Ports, Server, has_memcached
@@ -216,7 +216,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--quick", action="store_true", help="short: a rough figure")
     parser.add_argument("--smoke", action="store_true", help="tiny: only whether all of it works")
     parser.add_argument("--json", type=pathlib.Path, metavar="PATH", help="where the results go, too")
-    parser.add_argument("--traces", type=pathlib.Path, metavar="DIR", help="recorded sequences, for hit-ratio, promoted")
+    parser.add_argument("--traces", type=pathlib.Path, metavar="DIR", help="where the recorded sequence T1 is")
     parser.add_argument("--programs", type=pathlib.Path, metavar="DIR", help="take the programs from there; build none")
     parser.add_argument("--base-port", type=int, metavar="PORT", help="take ports from here on, instead of any")
     nodes = parser.add_argument_group(f"the nodes of the cases {', '.join(OVERLOAD)}")
@@ -262,7 +262,7 @@ def run(options: argparse.Namespace) -> int:
         workers=options.workers,
         encrypted=options.encrypted,
     )
-    left_out = (OVERLOAD | DISK).keys() - SMOKE_OVERLOAD if bench.smoke else set()
+    left_out = (OVERLOAD | DISK | bench_misses.RUN).keys() - SMOKE_OVERLOAD if bench.smoke else set()
     names = options.case or [name for name in NAMES if name not in left_out]
     passes = [(bench, names)]
     if bench.smoke and bench.before is None:
@@ -290,7 +290,8 @@ def run(options: argparse.Namespace) -> int:
         )
     for each, chosen in passes:
         run_costs(each, chosen, report)
-        for name, run_case in (bench_special.RUN | bench_sizing.RUN | bench_disk.RUN | bench_overload.RUN).items():
+        others = bench_special.RUN | bench_misses.RUN | bench_sizing.RUN | bench_disk.RUN | bench_overload.RUN
+        for name, run_case in others.items():
             if name in chosen:
                 try:
                     report["cases"].append({"case": name, **run_case(each)})
