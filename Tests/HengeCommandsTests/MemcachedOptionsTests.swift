@@ -126,9 +126,20 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         let recorder = Recorder()
         var context = recorder.context()
         context.host.processors = 32
+        let megabytes = try #require(Int(options.split(separator: " ")[1].prefix(while: \.isNumber)))
+        context.host.memoryBytes = (megabytes << 20) * 6 / 5
         #expect(await run("serve \(options)", context) == 0)
         let settings = try #require(recorder.started)
         #expect("\(settings.workers) \(settings.bufferBytes >> 20) \(settings.withheldBytes >> 20)" == wanted)
+    }
+
+    @Test(arguments: [(Int.max >> 20, 0), (218, 0), (200, 18), (154, 48), (140, 48)])
+    func `-m withholds only what the memory limit requires`(limit: Int, withheld: Int) async {
+        let recorder = Recorder()
+        var context = recorder.context()
+        context.host.memoryBytes = limit << 20
+        #expect(await run("serve -m 128 -t 2", context) == 0)
+        #expect(recorder.started?.withheldBytes == withheld << 20)
     }
 
     @Test func `ignored options are named once`() async {

@@ -1,6 +1,6 @@
-/// Fits a node into 1.2 times memcached's `-m`, which is the memory limit that charts for memcached set.
+/// Fits a node into a memory limit of as little as 1.2 times memcached's `-m`, which is what charts for memcached set.
 ///
-/// The defaults for buffers and workers shrink with `-m`. What the process still needs beyond a fifth of `-m` is withheld
+/// The defaults for buffers and workers shrink with `-m`. What the process still needs beyond its actual limit is withheld
 /// from the store.
 struct MemoryAllowance {
     /// Below this, the program would leave too little for items.
@@ -32,6 +32,7 @@ struct MemoryAllowance {
             + settings.workers * (Self.workerBytes + settings.workerBufferBytes)
         let shareMax = memoryBytes / 8 * (settings.isStandalone ? 3 : 4)
         let besideLargestItems = memoryBytes - settings.shardCount * settings.itemBytesMax / 4 * 5
-        return max(0, min(overhead - memoryBytes / 5, shareMax, besideLargestItems))
+        let headroom = max(memoryBytes / 5, settings.memoryBytesUnthrottled - memoryBytes)
+        return max(0, min(overhead - headroom, shareMax, besideLargestItems))
     }
 }
