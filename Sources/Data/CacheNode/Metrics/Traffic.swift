@@ -56,19 +56,17 @@ package struct Traffic: Sendable {
     /// A part that is over, or has more than `namesMax` keys or prefixes, keeps so many of each.
     static let namesKept = 256
     static let namesMax = 2048
-    /// What stands before a separator that comes later is no prefix.
-    static let prefixBytesMax = 64
     /// A key that was sampled less often was met by chance.
     static let hotSamplesMin: UInt64 = 3
     private static let partMilliseconds: UInt64 = 10_000
     private static let windowMilliseconds: UInt64 = 60_000
 
-    private let separator: UInt8
+    private let rule: PrefixRule
     private(set) var parts: [Part] = []
 
     /// - Parameter separator: what ends a key's prefix.
     package init(separator: UInt8) {
-        self.separator = separator
+        rule = PrefixRule(separator: separator)
     }
 
     /// Takes what workers have sampled since the last call.
@@ -110,8 +108,8 @@ package struct Traffic: Sendable {
         let (tenant, key) = (StoredKey.tenant(of: stored), StoredKey.shown(stored))
         part.keys[Name(tenant: tenant, bytes: Array(key)), default: Tally()].add(tally)
         if tenant != 0 { part.tenants[tenant, default: Tally()].add(tally) }
-        if let end = key.prefix(Self.prefixBytesMax + 1).firstIndex(of: separator) {
-            part.prefixes[Name(tenant: tenant, bytes: Array(key[..<end])), default: Tally()].add(tally)
+        if let prefix = rule.prefix(of: key) {
+            part.prefixes[Name(tenant: tenant, bytes: prefix), default: Tally()].add(tally)
         } else {
             part.other.add(tally)
         }
