@@ -66,6 +66,9 @@ private final class Bench {
             )
         )
         shards.serveAlone(&turn.pointee)
+        // From its first step on, the shards sample keys.
+        var curve = MissCurve()
+        _ = curve.step(shards, now: now)
         turn.pointee.removeAll()
     }
 

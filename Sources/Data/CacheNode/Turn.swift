@@ -84,6 +84,8 @@ package struct Turn: ~Copyable {
     package var signals: [ReplicationSignal] = []
     /// What earlier turns have left unsent.
     package var backlog = LinkBacklog()
+    /// Wraps around. It begins at half a step, so that the count of steps is rounded to the nearest.
+    private var hits = KeySampler.hitStep / 2
 
     package init(_ context: Context) {
         self.context = context
@@ -93,6 +95,13 @@ package struct Turn: ~Copyable {
     var mayServe: Bool { context.mayServe }
 
     package var isEmpty: Bool { sends.isEmpty && completions.isEmpty && signals.isEmpty }
+
+    /// Counts a hit; true for one in `KeySampler.hitStep`.
+    @inline(__always)
+    mutating func completesHitStep() -> Bool {
+        hits &+= 1
+        return hits.isMultiple(of: KeySampler.hitStep)
+    }
 
     /// Unsent bytes for all nodes, those of this turn included.
     @inline(__always)

@@ -27,6 +27,10 @@ struct KeyRead {
         isRetry = frame.ageMilliseconds > 0
     }
 
+    /// Whether it counts for eviction.
+    @inline(__always)
+    var isAccess: Bool { verb != .inspect && !options.contains(.leavesNoTrace) }
+
     /// Whether a client is to be told to recompute the value, or may have been told.
     @inline(__always)
     func needsPrimaryWrite(_ item: ItemView) -> Bool {
@@ -92,21 +96,31 @@ extension ShardPlane {
             turn.usedLease = true
             if read.verb == .get {
                 if let item = store.find(hash: read.hash, key: read.key, now: turn.now) {
+                    defer { noteRead(hash: read.hash, key: read.key, isHit: true, &turn) }
                     return .hit(use(item, false))
                 }
             } else if read.verb == .metaGet {
                 let leavesNoTrace = read.options.contains(.leavesNoTrace)
                 if let item = store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: turn.now) {
-                    return read.needsPrimaryWrite(item) ? .elsewhere : .hit(use(item, false))
+                    if read.needsPrimaryWrite(item) { return .elsewhere }
+                    defer { if !leavesNoTrace { noteRead(hash: read.hash, key: read.key, isHit: true, &turn) } }
+                    return .hit(use(item, false))
                 }
             } else if let item = peekItem(hash: read.hash, key: read.key, now: turn.now), !item.isOnDisk {
                 return .hit(use(item, false))
             }
-            guard hasDisk else { return .miss }
+            guard hasDisk else {
+                if read.isAccess { noteRead(hash: read.hash, key: read.key, isHit: false, &turn) }
+                return .miss
+            }
         }
         switch isPermitted ? findAsReplica(read, &turn) : findOnDisk(read, turn) {
-        case .hit(let item): return .hit(use(item, isPermitted))
-        case .miss: return .miss
+        case .hit(let item):
+            defer { if read.isAccess { noteRead(hash: read.hash, key: read.key, isHit: true, &turn) } }
+            return .hit(use(item, isPermitted))
+        case .miss:
+            if read.isAccess { noteRead(hash: read.hash, key: read.key, isHit: false, &turn) }
+            return .miss
         case .elsewhere: return .elsewhere
         case .pending: return .pending
         }

@@ -97,6 +97,7 @@ extension ShardPlane {
             return answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
         }
         let (decided, applied) = store.apply(operation, version: version, now: now)
+        noteWrite(frame, hash: hash, decided, applied, &turn)
         let outcome = Self.told(decided, frame)
         if case .miss = outcome, applied == .none { return answerMiss(frame, slice, hash: hash, origin: origin, &turn) }
         if frame.cacheAside.isAfterWait { withRefills { $0.noteHitAfterWait(frame.key) } }
@@ -354,6 +355,7 @@ extension ShardPlane {
         // much. Writes before the deadline stay below it, and the flush raises the slice's versions above it.
         let lead = max(version >> 16, turn.now.unixMilliseconds) - turn.now.unixMilliseconds
         let due = deadline.map { $0 + lead }
+        withSampler { $0.record(KeySamples.Flush(tenant: tenant, time: deadline.map { UInt32($0 / 1000) })) }
         if let tenant {
             flush(slice, tenant: tenant, version)
         } else if let due, let deadline {

@@ -89,6 +89,7 @@ package struct ShardPlane: ~Copyable {
     /// Whether the store has a disk tier. Reading this counts no references.
     let hasDisk: Bool
     private(set) var diskJobs = DiskJobs()
+    private(set) var sampler = KeySampler()
 
     package struct Counters: Counts {
         /// Slices that this node handed off to another, began to serve, and gave up.
@@ -291,6 +292,9 @@ package struct ShardPlane: ~Copyable {
 
     @discardableResult
     mutating func withDiskJobs<Result>(_ body: (inout DiskJobs) -> Result) -> Result { body(&diskJobs) }
+
+    @inline(__always)
+    mutating func withSampler<Result>(_ body: (inout KeySampler) -> Result) -> Result { body(&sampler) }
 
     /// Whether a flush of the slice is done without any work; see `LastFlushes`.
     mutating func isFlushedEverywhere(_ slice: Int) -> Bool {

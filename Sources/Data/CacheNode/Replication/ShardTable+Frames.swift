@@ -35,7 +35,14 @@ extension ShardTable {
             shard.pointee.receive(message, from: peer, target: .link(link), &turn)
         case .accesses:
             let frame = try AccessesFrame(body)
-            inRuns(count: frame.count, hash: { frame[$0] }, { $0.receive(frame, $1, from: peer) })
+            inRuns(
+                count: frame.count,
+                hash: { frame[$0] },
+                { shard, range in
+                    shard.receive(frame, range, from: peer)
+                    if case .nearest = reads { shard.sampleReplicaReads(frame, range, now: turn.now) }
+                }
+            )
         case .evictions:
             let frame = try EvictionsFrame(body)
             inRuns(count: frame.count, hash: { frame[$0].hash }, { $0.receive(frame, $1, from: peer, &turn) })
