@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import pathlib
+import subprocess
 
+import skips
 import support
 from harness import large_reads
+from harness.bench_servers import statistics
 from harness.flood import flood
 from harness.full_cache import FullCache, Values
 from harness.generator import Generator
@@ -27,11 +30,42 @@ class MemcachedCluster(Cluster):
         return [*command, "-m", self.memory]
 
 
+class LimitedCluster(MemcachedCluster):
+    """Its nodes read a cgroup limit of 1.2 times `-m`, in a mount namespace. The kernel does not enforce it."""
+
+    def launcher(self, node: Node) -> list[str]:
+        script = """mount -t tmpfs limits /sys/fs/cgroup && mkdir /sys/fs/cgroup/memory &&
+            echo "$0" | tee /sys/fs/cgroup/memory.max >/sys/fs/cgroup/memory/memory.limit_in_bytes && exec "$@" """
+        launcher = ["unshare", "--mount", "sh", "-c", script, str(int(self.memory) * MIB * 6 // 5)]
+        if subprocess.run([*launcher, "true"], capture_output=True, check=False).returncode != 0:
+            raise skips.forced("the kernel refuses a mount namespace")
+        return launcher
+
+
+class StoreLimitTest(ClusterTest):
+    def assert_evicts_at(self, megabytes: int, kind: type[Cluster]) -> None:
+        with kind(support.henge, 1, seeds=False, memory="128") as cluster:
+            cluster.start_all()
+            cluster.wait_ready()
+            with contextlib.closing(Talk(cluster.nodes[0].client)) as talk:
+                self.assertEqual({talk.set(f"k{number}", "x" * 100_000) for number in range(1400)}, {"STORED"})
+            stats = statistics(cluster.nodes[0].client_address)
+        self.assertEqual(int(stats["limit_maxbytes"]), megabytes * MIB)
+        self.assertGreater(int(stats["evictions"]), 0)
+        self.assertAlmostEqual(int(stats["bytes"]) / (megabytes * MIB), 0.93, delta=0.07)
+
+    def test_without_a_memory_limit_the_store_has_all_of_m(self) -> None:
+        self.assert_evicts_at(128, MemcachedCluster)
+
+    def test_limit_maxbytes_leaves_out_what_a_memory_limit_withholds(self) -> None:
+        self.assert_evicts_at(80, LimitedCluster)
+
+
 @support.quiet
 class MemoryOptionTest(ClusterTest):
     def check(self, megabytes: int, *arguments: str) -> None:
         memory, generator = megabytes * MIB, Generator(pathlib.Path(support.henge).parent)
-        with MemcachedCluster(support.henge, 1, seeds=False, memory=str(megabytes), arguments=arguments) as cluster:
+        with LimitedCluster(support.henge, 1, seeds=False, memory=str(megabytes), arguments=arguments) as cluster:
             cluster.start_all()
             cluster.wait_ready()
             with MemoryWatch(cluster.process_ids).running() as watch:
@@ -62,7 +96,7 @@ class MemoryOptionTest(ClusterTest):
                 self.check(megabytes, *arguments)
 
 
-class RollingMemcachedCluster(MemcachedCluster, RollingCluster):
+class RollingMemcachedCluster(LimitedCluster, RollingCluster):
     pass
 
 

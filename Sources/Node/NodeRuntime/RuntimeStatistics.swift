@@ -33,7 +33,8 @@ final class RuntimeStatistics: StatisticsSource {
         facts.bytesRead = shared.traffic { $0.bytesRead.load(ordering: .relaxed) }
         facts.bytesWritten = shared.traffic { $0.bytesWritten.load(ordering: .relaxed) }
         facts.workers = UInt64(configuration.workers)
-        facts.memoryBytes = UInt64(configuration.memoryBytes)
+        let limitBytes = configuration.withheldBytes > 0 ? shared.shards?.limitBytes : nil
+        facts.memoryBytes = UInt64(limitBytes ?? configuration.memoryBytes)
         facts.itemBytesMax = UInt64(configuration.itemBytesMax)
         for place in configuration.clientPlaces.reversed() {
             switch place {
