@@ -123,7 +123,7 @@ private let operating = changes.prefix(6)
 
     @Test func `keys are shown on loopback or for a token, and values to administrators alone`() async throws {
         let visitor = try Visitor(isOpenToReaders: true)
-        for path in ["/v1/traffic", "/v1/traffic?node=n2", "/v1/key?key=a"] {
+        for path in ["/v1/traffic", "/v1/traffic?node=n2", "/v1/memory", "/v1/memory?node=n2", "/v1/key?key=a"] {
             #expect(await visitor.ask("GET", path, from: elsewhere) == 401)
             #expect(await visitor.ask("GET", path, from: loopback) == 200)
             #expect(await visitor.ask("GET", path, from: elsewhere, token: Visitor.tokens[0].1) == 200)

@@ -147,6 +147,8 @@ struct FakeNode: NodeAdministration {
     func history(_ reach: Reach, since: UInt64) async -> HistoryReport { HistoryReport(node: "\(reach)", samples: []) }
     func overview() async -> OverviewReport { OverviewReport(unixMilliseconds: 0, status: report, nodes: []) }
     func traffic(_ reach: Reach) async -> TrafficReport { TrafficReport() }
+
+    func memory(_ reach: Reach) async -> MemoryReport { MemoryReport() }
     func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: report.tasks) }
     func log() async -> LogReport { LogReport(node: "n1", lines: []) }
     func preview(_ operation: Preview.Operation, target: String?, force: Bool) async -> Preview {

@@ -306,6 +306,8 @@ actor ScriptedNode: NodeAdministration {
     func statistics() async -> StatisticsReport { sampleStatistics("n1") }
     func history(_ reach: Reach, since: UInt64) async -> HistoryReport { HistoryReport(node: "n1", samples: []) }
     func traffic(_ reach: Reach) async -> TrafficReport { TrafficReport() }
+
+    func memory(_ reach: Reach) async -> MemoryReport { MemoryReport() }
     func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: script[0].tasks) }
     func log() async -> LogReport { LogReport(node: "n1", lines: []) }
     func overview() async -> OverviewReport { sampleOverview(await status()) }

@@ -137,6 +137,7 @@ class ApiTest(ClusterTest):
         self.until("both prefixes with their hits", lambda: ratios() == {"cart": 1, "gone": 0})
         self.assertIn(("shop", "cart/secret"), [(row.get("tenant"), row["name"]) for row in self.ask("traffic")["hotKeys"]])
         self.assertEqual(self.ask("traffic", node="n3")["hotKeys"], [])
+        self.until("the tenant's memory", lambda: [row for row in self.ask("memory")["tenants"] if row["bytes"]])
 
     def keys(self) -> None:
         old = self.ask("keyring")["keys"][0]

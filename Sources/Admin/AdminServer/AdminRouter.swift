@@ -344,6 +344,7 @@ package struct AdminRouter: Sendable {
         case .overview: return Self.json(await node.overview())
         case .history: return Self.json(await node.history(call.reach, since: try query.number("since")))
         case .traffic: return Self.json(await node.traffic(call.reach))
+        case .memory: return Self.json(await node.memory(call.reach))
         case .live:
             var response = AdminResponse(contentType: "text/event-stream", body: [])
             response.feed = LiveFeed(administration: node, gate: gate, request: call.request)

@@ -86,6 +86,9 @@ package protocol NodeAdministration: ProcessAdministration {
     /// What clients asked for in the last minute.
     func traffic(_ reach: Reach) async -> TrafficReport
 
+    /// What fills the cache, and the hit ratio at other capacities.
+    func memory(_ reach: Reach) async -> MemoryReport
+
     /// What an operation would do. `target` is a node's name or address; for a flush a tenant, or nil.
     func preview(
         _ operation: Preview.Operation,

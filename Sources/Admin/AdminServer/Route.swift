@@ -17,6 +17,7 @@ enum Route: String, CaseIterable {
     case overview = "/v1/overview"
     case history = "/v1/history"
     case traffic = "/v1/traffic"
+    case memory = "/v1/memory"
     case live = "/v1/live"
     case log = "/v1/log"
     case preview = "/v1/preview"
@@ -73,6 +74,7 @@ enum Route: String, CaseIterable {
         case .history:
             ("GET", .read, "Returns cluster-wide statistics for the last hour; '?since=UNIX-SECONDS' limits the range.")
         case .traffic: ("GET", .read, "Returns the hot keys, prefixes and tenants of the last minute.")
+        case .memory: ("GET", .read, "Returns what fills the cache, and the predicted hit ratio at other capacities.")
         case .live: ("GET", .read, "Streams the overview, events, history and traffic as server-sent events.")
         case .log: ("GET", .read, "Returns this node's most recent log lines.")
         case .preview:
@@ -116,7 +118,7 @@ enum Route: String, CaseIterable {
     var isForProbes: Bool { [.livez, .readyz, .version, .metrics].contains(self) }
 
     /// Whether it tells which keys there are.
-    var showsKeys: Bool { self == .traffic || self == .key }
+    var showsKeys: Bool { [.traffic, .memory, .key].contains(self) }
 
     /// Whether it reads or writes a value.
     var isAboutValue: Bool { [.value, .valueSet, .valueDelete].contains(self) }

@@ -45,6 +45,9 @@ static const unsigned char live_js[] = {
 static const unsigned char members_js[] = {
 #embed "Files/members.js"
 };
+static const unsigned char memory_js[] = {
+#embed "Files/memory.js"
+};
 static const unsigned char nodes_js[] = {
 #embed "Files/nodes.js"
 };
@@ -91,6 +94,7 @@ static const cdashboard_file files[] = {
     {"/key.js", JAVASCRIPT, CONTENT(key_js)},
     {"/live.js", JAVASCRIPT, CONTENT(live_js)},
     {"/members.js", JAVASCRIPT, CONTENT(members_js)},
+    {"/memory.js", JAVASCRIPT, CONTENT(memory_js)},
     {"/nodes.js", JAVASCRIPT, CONTENT(nodes_js)},
     {"/page.js", JAVASCRIPT, CONTENT(page_js)},
     {"/parts.js", JAVASCRIPT, CONTENT(parts_js)},

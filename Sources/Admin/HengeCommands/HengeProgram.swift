@@ -98,8 +98,8 @@ package struct Henge: ParsableCommand {
         commandName: "henge",
         abstract: "A memcached-compatible cache cluster.",
         subcommands: [
-            Serve.self, GatewayCommand.self, Status.self, Top.self, Events.self, Tasks.self, RingView.self,
-            KeyView.self, GetItem.self,
+            Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, Tasks.self,
+            RingView.self, KeyView.self, GetItem.self,
             SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self, Form.self, Brake.self,
             Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self, UserCommand.self,
             TokenCommand.self, GatewayKeyCommand.self, BridgeCommand.self,

@@ -800,7 +800,10 @@ package enum SettingsTable {
             "admin.prefix-separator",
             "--prefix-separator",
             .text,
-            help: "character that ends a key prefix; 'henge top' and the dashboard group requests by prefix",
+            help: """
+                character that ends a key prefix in 'henge top', 'henge memory' and the dashboard; the default also finds \
+                the prefixes of Django, Rails and keys such as 'profile_for_user_7'
+                """,
             show: { quoted(String(Unicode.Scalar($0.prefixSeparator))) },
             apply: { value, settings throws(SettingsError) in settings.prefixSeparator = try value.asCharacter() }
         ),

@@ -32,6 +32,7 @@ package final class Administration: NodeAdministration {
     private let running: RunningSettings
     private let restarts: RestartTasks
     private let recorder: StatisticsRecorder
+    private let profiler: MemoryProfiler
     private let state = Mutex(State())
 
     private struct State {
@@ -58,6 +59,7 @@ package final class Administration: NodeAdministration {
         isZoneExpected = settings.zone.isEmpty && getenv("HENGE_ZONE") != nil
         others = MemberReports(node: node)
         recorder = StatisticsRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
+        profiler = MemoryProfiler(shared: node.shared, separator: settings.prefixSeparator)
     }
 
     /// After a drain, whoever follows it gets the last status; waits at most 3 s for that.
@@ -348,6 +350,9 @@ package final class Administration: NodeAdministration {
     /// Takes samples of the node's statistics until it is cancelled.
     package func keepHistory() async { await recorder.run() }
 
+    /// Simulates other capacities until it is cancelled.
+    package func predictHitRatios() async { await profiler.simulate() }
+
     /// Reports `RequestProblems` to the log and the other members, until it is cancelled.
     package func watchProblems(logger: Logger) async {
         await ProblemWatch(shared: node.shared, logger: logger).run(node.note(problems:))
@@ -375,6 +380,16 @@ package final class Administration: NodeAdministration {
 
     package func traffic(_ reach: Reach) async -> TrafficReport {
         TrafficReport(sum: await parts(recorder.traffic(), "/v1/traffic", reach))
+    }
+
+    package func memory(_ reach: Reach) async -> MemoryReport {
+        async let own = profiler.report(with: recorder.traffic())
+        guard reach == .cluster else { return await own }
+        let names = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
+        let reports: [String: MemoryReport] = await others.ask("/v1/memory", of: names, isPatient: true)
+        var report = MemoryReport(sum: [await own] + names.compactMap { reports[$0] }, sliceCount: Slice.count)
+        report.missingMembers = names.filter { reports[$0] == nil }.sorted()
+        return report
     }
 
     package func overview() async -> OverviewReport {
@@ -458,6 +473,7 @@ package final class Administration: NodeAdministration {
             snapshot,
             condition,
             node.shared,
+            prediction: profiler.prediction,
             settingsHash: running.comparedHash,
             allowedBytes: allowedBytes,
             storeBytes: arena?.occupiedBytes ?? 0

@@ -21,6 +21,7 @@ enum Metrics {
         _ snapshot: ClusterSnapshot,
         _ condition: ClusterCondition?,
         _ shared: SharedState,
+        prediction: MissCurve.Prediction,
         settingsHash: UInt64,
         allowedBytes: Int,
         storeBytes: Int
@@ -59,6 +60,7 @@ enum Metrics {
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.statistics, facts, &page)
+        page.add(prediction)
         page.add(shared.cacheAsideReports)
         if let disk = facts.process.disk, let io = shared.diskIO { page.add(disk, io, facts.store, counters) }
         page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))

@@ -70,7 +70,7 @@ final class StatisticsRecorder: Sendable {
             traffic.add(node.shared.takeSamples())
             return traffic.sum(now: SystemClock.monotonic())
         }
-        let tenants = (node.shared.users?.tenants ?? [:]).merging(node.shared.gateways.tenants) { own, _ in own }
+        let tenants = node.shared.tenantNames
         func tenant(_ number: UInt32) -> String { tenants[number] ?? "\(number)" }
         func row(_ name: String, _ owner: UInt32, _ tally: Traffic.Tally) -> TrafficReport.Row {
             TrafficReport.Row(
@@ -160,4 +160,9 @@ final class StatisticsRecorder: Sendable {
         }
         return report
     }
+}
+
+extension SharedState {
+    /// By number: the tenants of this node's users and of its gateways.
+    var tenantNames: [UInt32: String] { (users?.tenants ?? [:]).merging(gateways.tenants) { own, _ in own } }
 }

@@ -79,7 +79,7 @@ enum Server {
         }
         if settings.withheldBytes > 0 {
             logger.notice(
-                "the store uses less than -m, so that the process fits into 1.2 times -m; --memory does not do that",
+                "the store uses less than -m, so that the process fits into its memory limit; --memory does not do that",
                 metadata: ["store": "\((settings.memoryBytes - settings.withheldBytes) >> 20)MiB"]
             )
         }
@@ -171,6 +171,8 @@ enum Server {
         defer { diskTier.cancel() }
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
+        let predictions = Task { await administration.predictHitRatios() }
+        defer { predictions.cancel() }
         let problems = Task { [logger] in await administration.watchProblems(logger: logger) }
         defer { problems.cancel() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)

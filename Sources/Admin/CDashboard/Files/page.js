@@ -7,6 +7,7 @@ import {showEvents} from './events.js';
 import {showHistory} from './history.js';
 import {showKey} from './key.js';
 import {connect} from './live.js';
+import {showMemory} from './memory.js';
 import {showNodes} from './nodes.js';
 import {showRing} from './ring.js';
 import {state, watch} from './state.js';
@@ -14,7 +15,9 @@ import {showTasks} from './tasks.js';
 import {showTraffic} from './traffic.js';
 import {showVerdict} from './verdict.js';
 
-const FIGURES = [showRing, showKey, showNodes, showTasks, showEvents, showHistory, showCacheAside, showTraffic];
+const FIGURES = [
+  showRing, showKey, showNodes, showTasks, showEvents, showHistory, showCacheAside, showTraffic, showMemory,
+];
 
 function showFigures() {
   byId('figures').hidden = !state.overview;

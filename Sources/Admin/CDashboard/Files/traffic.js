@@ -16,8 +16,8 @@ const named = ({name, tenant}) => [
 ];
 const keyCell = key =>
   button('look-up', named(key), {class: 'plain', 'data-key': key.name, 'data-tenant': key.tenant});
-const groupCell = group => group.isRest ? html('span.soft', group.name) : named(group);
-const hitRatio = ({hits, reads}) => reads ? Math.min(1, hits / reads) : undefined;
+export const groupCell = group => group.isRest ? html('span.soft', group.name) : named(group);
+export const hitRatio = ({hits, reads}) => reads ? Math.min(1, hits / reads) : undefined;
 
 const BYTES = {title: 'bytes/s', cell: one => bytes(one.bytes)};
 const KEY_COLUMNS = [

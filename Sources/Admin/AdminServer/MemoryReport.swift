@@ -1,0 +1,126 @@
+/// What fills the cache, and the hit ratio at other capacities: the answer to `GET /v1/memory`.
+///
+/// Items and bytes are estimates from a sample, and do not include replicas.
+package struct MemoryReport: Codable, Hashable, Sendable {
+    /// The items of a prefix or a tenant.
+    package struct Row: Codable, Hashable, Sendable {
+        package var name: String
+        /// Whose prefix it is.
+        package var tenant: String?
+        package var items = 0.0
+        package var bytes = 0.0
+        /// Not read since they were stored.
+        package var unreadItems = 0.0
+        package var unreadBytes = 0.0
+        /// Per second, in the last minute.
+        package var reads = 0.0
+        package var hits = 0.0
+
+        package init(name: String, tenant: String? = nil) { (self.name, self.tenant) = (name, tenant) }
+
+        /// Only the requests.
+        package init(_ traffic: TrafficReport.Row) {
+            (name, tenant, reads, hits) = (traffic.name, traffic.tenant, traffic.reads, traffic.hits)
+        }
+
+        fileprivate func adding(_ other: Row) -> Row {
+            var sum = self
+            (sum.items, sum.unreadItems) = (items + other.items, unreadItems + other.unreadItems)
+            (sum.bytes, sum.unreadBytes) = (bytes + other.bytes, unreadBytes + other.unreadBytes)
+            (sum.reads, sum.hits) = (reads + other.reads, hits + other.hits)
+            return sum
+        }
+
+        /// Also rounds. Requests are counted where they arrive, not by slice, so they are not scaled.
+        fileprivate func scaled(by factor: Double) -> Row {
+            var row = self
+            (row.items, row.unreadItems) = ((factor * items).rounded(), (factor * unreadItems).rounded())
+            (row.bytes, row.unreadBytes) = ((factor * bytes).rounded(), (factor * unreadBytes).rounded())
+            (row.reads, row.hits) = (reads.shortened, hits.shortened)
+            return row
+        }
+    }
+
+    package struct Point: Codable, Hashable, Sendable {
+        /// A multiple of the present capacity. At 1 the hit ratio is measured, and elsewhere predicted.
+        package var factor: Double
+        package var hitRatio: Double
+
+        package init(factor: Double, hitRatio: Double) { (self.factor, self.hitRatio) = (factor, hitRatio) }
+    }
+
+    /// The limits of the stores together, which also hold the replicas.
+    package var memoryBytes = 0.0
+    /// That the reporting nodes serve.
+    package var slices = 0
+    package var sampledItems = 0
+    /// Live members that did not report.
+    package var missingMembers: [String] = []
+
+    /// All items in memory.
+    package var total = Row(name: "total")
+    /// Largest first, as the tenants.
+    package var prefixes: [Row] = []
+    /// Keys without a prefix, and those of smaller prefixes.
+    package var other = Row(name: "other")
+    package var tenants: [Row] = []
+    /// The items of the disk tier, which are in no other row.
+    package var onDisk = Row(name: "on disk")
+
+    /// Empty without reads.
+    package var curve: [Point] = []
+    /// The reads that the curve is based on, and the time that they span.
+    package var curveReads = 0
+    package var curveSeconds = 0
+    /// Whether the curve may still understate the effect of another capacity.
+    package var warmingUp = true
+
+    /// What `total` would take with no value compressed, and with all.
+    package var plainBytes = 0.0
+    package var compressedBytes = 0.0
+
+    package init() {}
+
+    /// Adds up reports and rows of the same name, sorts and cuts the lists, and derives `total`.
+    ///
+    /// - Parameter sliceCount: extrapolates to so many slices, which is valid because keys are spread evenly.
+    package init(sum parts: [MemoryReport], sliceCount: Int? = nil) {
+        slices = parts.reduce(0) { $0 &+ $1.slices }
+        let factor = slices > 0 ? Double(sliceCount ?? slices) / Double(slices) : 1
+        func sum(_ field: (MemoryReport) -> Double) -> Double { (factor * parts.map(field).reduce(0, +)).rounded() }
+        func sum(_ rows: [Row], as empty: Row) -> Row { rows.reduce(empty) { $0.adding($1) }.scaled(by: factor) }
+        func largest(_ rows: [Row]) -> [Row] { rows.prefix(TrafficReport.rowsMax).map { $0.scaled(by: factor) } }
+        (memoryBytes, plainBytes, compressedBytes) = (sum(\.memoryBytes), sum(\.plainBytes), sum(\.compressedBytes))
+        sampledItems = parts.reduce(0) { $0 &+ $1.sampledItems }
+        let all = Self.merge(parts.flatMap(\.prefixes))
+        (prefixes, tenants) = (largest(all), largest(Self.merge(parts.flatMap(\.tenants))))
+        other = sum(parts.map(\.other) + all.dropFirst(prefixes.count), as: other)
+        total = sum(parts.map(\.other) + all, as: total)
+        onDisk = sum(parts.map(\.onDisk), as: onDisk)
+        addCurves(of: parts.filter { $0.curveReads > 0 })
+    }
+
+    private mutating func addCurves(of parts: [MemoryReport]) {
+        curveReads = parts.reduce(0) { $0 &+ $1.curveReads }
+        curveSeconds = parts.map(\.curveSeconds).max() ?? 0
+        warmingUp = parts.isEmpty || parts.contains(where: \.warmingUp)
+        curve = (parts.first?.curve ?? []).map { point in
+            var (hits, reads) = (0.0, 0.0)
+            for part in parts {
+                guard let own = part.curve.first(where: { $0.factor == point.factor }) else { continue }
+                hits += own.hitRatio * Double(part.curveReads)
+                reads += Double(part.curveReads)
+            }
+            return Point(factor: point.factor, hitRatio: (hits / reads * 10_000).rounded() / 10_000)
+        }
+    }
+
+    private static func merge(_ rows: [Row]) -> [Row] {
+        let merged: [[String?]: Row] = Dictionary(rows.map { ([$0.tenant, $0.name], $0) }) { $0.adding($1) }
+        return merged.values.sorted { (one: Row, other: Row) in
+            (other.bytes, other.reads, one.name, one.tenant ?? "") < (
+                one.bytes, one.reads, other.name, other.tenant ?? ""
+            )
+        }
+    }
+}

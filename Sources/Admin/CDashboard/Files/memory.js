@@ -1,0 +1,89 @@
+// What fills the cache, and the hit ratio at other capacities.
+
+import {onDemand} from './api.js';
+import {byId, html, show, svg} from './dom.js';
+import {bar, heading, more, note, problem, row, table} from './parts.js';
+import {state} from './state.js';
+import {groupCell, hitRatio} from './traffic.js';
+import {amount, bytes, duration, listed, percent, printable, ratio} from './words.js';
+
+const ROWS_MAX = 8;
+// A smaller gain from compression is not worth its CPU time.
+const GAIN_MIN = 1.1;
+// The curve's picture, and the least range of hit ratios between its top and bottom.
+const WIDTH = 340, TOP = 26, BOTTOM = 106, RANGE_MIN = 0.05;
+
+const latest = onDemand('memory');
+
+function groups(title, rows, total) {
+  const columns = [
+    {title, cell: groupCell, kind: 'key'},
+    {title: 'bytes', cell: group => bytes(group.bytes)},
+    {cell: group => total.bytes && bar(group.bytes / total.bytes, 'share of the bytes'), kind: 'wide'},
+    {title: 'items', cell: group => amount(group.items), kind: 'roomy'},
+    {title: 'never read', cell: group => percent(group.bytes ? group.unreadBytes / group.bytes : undefined)},
+    {title: 'hits', cell: group => ratio(hitRatio(group)), kind: 'roomy'},
+  ];
+  const shown = rows.filter((group, index) => state.open.memory || group.isRest || index < ROWS_MAX);
+  return rows.length && table(columns, shown.map(group =>
+    row(columns, group, {'data-id': JSON.stringify([group.tenant, group.name])})));
+}
+
+function compression({total, plainBytes, compressedBytes}) {
+  const present = plainBytes / total.bytes, possible = plainBytes / compressedBytes;
+  if (present >= GAIN_MIN) return `Compression lets the memory hold ${present.toFixed(1)} times the items.`;
+  if (possible < GAIN_MIN) return 'Compression would hardly shrink the sampled values.';
+  return `With compression, a full cache holds up to ${possible.toFixed(1)} times the items.`;
+}
+
+function contents(report) {
+  const {total, prefixes, other, tenants, onDisk, missingMembers} = report;
+  const size = group => `${amount(group.items)} items in ${bytes(group.bytes)}`;
+  return [
+    note(listed(`${size(total)}, without replicas`, onDisk.items && `${size(onDisk)} on disk`)),
+    missingMembers.length
+      && html('p.warn', `No report from ${printable(missingMembers.join(', '))}: the figures are extrapolated.`),
+    groups('prefix', other.items ? [...prefixes, {...other, isRest: true}] : prefixes, total),
+    groups('tenant', tenants, total),
+    total.bytes && note(compression(report)),
+  ];
+}
+
+function curveView({curve, memoryBytes, warmingUp}) {
+  const ratios = curve.map(point => point.hitRatio), most = Math.max(...ratios);
+  const range = Math.max(RANGE_MIN, most - Math.min(...ratios));
+  const points = curve.map((point, index) => ({
+    x: WIDTH * (index + 0.5) / curve.length,
+    y: TOP + (BOTTOM - TOP) * (most - point.hitRatio) / range,
+    name: point.factor === 1 ? 'now' : `${point.factor}×`,
+    hits: ratio(point.hitRatio),
+    size: bytes(point.factor * memoryBytes),
+  }));
+  const label = points.map(({size, hits}) => `${hits} with ${size}`).join(', ');
+  return svg('svg.curve', {viewBox: `0 0 ${WIDTH} ${BOTTOM + 50}`, role: 'img', 'aria-label': label},
+    svg('path.grid', {d: `M0 ${BOTTOM + 12}H${WIDTH}`}),
+    svg('path.line', {class: warmingUp && 'partial', d: `M${points.map(({x, y}) => `${x} ${y}`).join('L')}`}),
+    points.map(({x, y, name, hits, size}) => [
+      svg('circle.c0', {cx: x, cy: y, r: name === 'now' ? 5 : 3}),
+      svg('text', {x, y: y - 17}, hits),
+      svg('text', {x, y: BOTTOM + 24}, name),
+      svg('text.soft', {x, y: BOTTOM + 40}, size),
+    ]));
+}
+
+const prediction = report => !report.curve.length ? note('Warming up: too few reads so far.') : [
+  curveView(report),
+  note(`From ${amount(report.curveReads)} reads in the last ${duration(Math.max(1, report.curveSeconds))}.`,
+    report.warmingUp && ' Warming up: the real differences may be larger.'),
+];
+
+// It is renewed with the traffic, which needs the same access.
+export function showMemory() {
+  const {report, failure} = latest(state.traffic && {}, state.traffic);
+  const isLong = report && Math.max(report.prefixes.length, report.tenants.length) > ROWS_MAX;
+  byId('memory').hidden = !report && !failure;
+  show(byId('memory'),
+    html('section.card', heading('Hit ratio by capacity'), report && prediction(report)),
+    html('section.card', heading('What fills the memory', isLong && more('memory', 'all rows')), problem(failure),
+      report && contents(report)));
+}

@@ -1,0 +1,112 @@
+"""`henge memory` on real nodes. `cluster/bench --case prediction` measures the error of its curve."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import time
+
+import support
+from harness import disk, nodes, value_corpus
+from harness.gateways import Gateway, add_key
+from harness.nodes import Cluster
+from test_upgrade import MixedTest
+from test_users import PASSWORD, Talk, Users
+
+COUNT, VALUE_BYTES = 600, 700
+DJANGO, RAILS, PLAIN = b":1:product:%d", b"views/products/%d", b"profile_for_user_%d"
+
+
+def write(talk: Talk, key: bytes, corpus: value_corpus.Corpus, count: int = COUNT, size: int = VALUE_BYTES) -> None:
+    sets = (b"ms %s %d q\r\n%s\r\n" % (key % number, size, corpus.value(number, size)) for number in range(count))
+    assert talk.ask(b"".join(sets) + b"mn\r\n", end="MN") == "MN"
+
+
+def read(talk: Talk, key: bytes, count: int = COUNT) -> None:
+    talk.ask(b"".join(b"mg %s\r\n" % (key % number) for number in range(count)) + b"mn\r\n", end="MN")
+
+
+def report_when(cluster: Cluster, what: str, holds, before=lambda: None) -> dict:
+    def check() -> dict | None:
+        before()
+        report = json.loads(cluster.run("memory", "-o", "json", via="n1").stdout)
+        return report if holds(report) else None
+
+    return nodes.poll(what, time.monotonic() + 60, check, interval=0.3)
+
+
+class MemoryReportTest(Users):
+    def test_prefixes_tenants_and_the_curve_cover_the_cluster_and_its_gateways(self) -> None:
+        self.edit("add", "shop", "--tenant", "shop")
+        self.edit("add", "blog", "--tenant", "blog")
+        gateways, users = self.directory / "gateways", ("--users-file", str(self.file))
+        key = add_key(support.henge, gateways, "web", "--tenants", "shop")
+        sealed = ("--cluster-key-file", str(nodes.generate_key(support.henge, self.directory / "key")))
+        cluster = self.cluster(2, arguments=(*users, *sealed, "--gateways-file", str(gateways)))
+        self.assertIn("warming up", cluster.run("memory", via="n1").stdout)
+        gateway = self.enterContext(Gateway(cluster, arguments=(*users, "--gateway-key-file", str(key))))
+        shop = self.talk(gateway.client, ("shop", PASSWORD))
+        blog = self.talk(cluster.node("n2").client, ("blog", PASSWORD))
+        corpus = value_corpus.serialized()
+        for talk, name in ((shop, DJANGO), (shop, PLAIN), (blog, RAILS)):
+            write(talk, name, corpus)
+
+        def use() -> None:
+            read(shop, DJANGO, 2 * COUNT)
+            read(blog, RAILS, COUNT // 2)
+
+        def is_complete(report: dict) -> bool:
+            is_read = sum(row["reads"] > 0 for row in report["prefixes"]) == 2 and report["curveReads"] > 6000
+            is_scanned = report["sampledItems"] == 3 * COUNT and report["total"]["unreadItems"] == 1.5 * COUNT
+            return is_read and is_scanned and not report["warmingUp"]
+
+        report = report_when(cluster, "a complete report", is_complete, use)
+        rows = {row["name"]: row for row in report["prefixes"]}
+        self.assertEqual(
+            {name: (row["tenant"], row["items"], row["unreadItems"]) for name, row in rows.items()},
+            {
+                ":1:product": ("shop", COUNT, 0),
+                "profile_for_user": ("shop", COUNT, COUNT),
+                "views/products": ("blog", COUNT, COUNT // 2),
+            },
+        )
+        self.assertAlmostEqual(rows[":1:product"]["bytes"] / COUNT, VALUE_BYTES + 40, delta=5)
+        self.assertAlmostEqual(rows[":1:product"]["hits"] / rows[":1:product"]["reads"], 0.5, delta=0.2)
+        self.assertEqual({row["name"]: row["items"] for row in report["tenants"]}, {"shop": 2 * COUNT, "blog": COUNT})
+        self.assertEqual([point["factor"] for point in report["curve"]], [0.5, 1, 2, 4])
+        for point in report["curve"]:
+            self.assertAlmostEqual(point["hitRatio"], 0.6, delta=0.15)
+        self.assertAlmostEqual(cluster.metrics("n2")['henge_predicted_hit_ratio{capacity="2"}'], 0.6, delta=0.15)
+        self.assertGreater(report["plainBytes"] / report["compressedBytes"], 1.3)
+
+        shown = cluster.run("memory", via="n2").stdout
+        for words in ("views/products (blog)", "TENANT", "0.5x", "with --compression lz4"):
+            self.assertIn(words, shown)
+        self.assertIn(":1:product", cluster.run("top", via="n1").stdout.partition("PREFIX")[2])
+
+    @support.long
+    def test_items_on_disk_are_counted_apart_and_random_values_gain_nothing(self) -> None:
+        cluster = self.cluster(1, start=False, seeds=False, memory="16M")
+        disk.add(cluster.node("n1"), "128M", *disk.PATIENT)
+        cluster.start_all()
+        cluster.wait_ready()
+        write(self.talk(cluster.node("n1").client), RAILS, value_corpus.incompressible(), 3000, 10_000)
+        report = report_when(cluster, "all items", lambda one: one["total"]["items"] + one["onDisk"]["items"] == 3000)
+        self.assertGreater(report["onDisk"]["bytes"], report["total"]["bytes"])
+        self.assertIn("hardly shrink", cluster.run("memory", via="n1").stdout)
+
+
+class MixedMemoryReportTest(MixedTest):
+    release = "0.4"
+
+    @support.long
+    def test_a_member_without_the_report_is_named_and_its_share_is_extrapolated(self) -> None:
+        cluster = self.cluster(3, start=False)
+        cluster.install("n3", self.old)
+        self.start("n1", "n2", "n3")
+        with contextlib.closing(Talk(cluster.node("n3").client)) as talk:
+            write(talk, DJANGO, value_corpus.incompressible(), 6000)
+        report = report_when(cluster, "two reports", lambda one: one["missingMembers"] == ["n3"])
+        self.assertAlmostEqual(report["total"]["items"], 6000, delta=300)
+        self.assertIn("no report from n3", cluster.run("memory", via="n1").stdout)
+        self.assertIn("older release", cluster.run("memory", via="n3").stderr)
