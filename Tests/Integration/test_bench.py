@@ -14,7 +14,7 @@ import unittest
 import skips
 import support
 from documents import TOP
-from harness import bench, bench_misses, bench_overload, bench_trial
+from harness import bench, bench_compression, bench_misses, bench_overload, bench_trial
 from harness.bench_cases import DISK, OVERLOAD
 from harness.bench_figures import Figure
 from harness.bench_servers import run_seconds
@@ -52,7 +52,7 @@ class OverloadCasesTest(unittest.TestCase):
     @support.quiet
     def test_the_cases_that_the_smoke_run_leaves_out_work_with_encryption(self) -> None:
         names = [name for name in OVERLOAD if name not in bench.SMOKE_OVERLOAD]
-        names = [*bench_misses.RUN, *DISK, *names]
+        names = [*bench_misses.RUN, *bench_compression.RUN, *DISK, *names]
         results = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "results.json")
         programs = pathlib.Path(support.henge).resolve().parent
         options = ["--smoke", "--encrypted", "--programs", programs, "--json", results]

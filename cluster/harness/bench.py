@@ -23,7 +23,7 @@ import subprocess
 import sys
 from typing import Any, Iterator
 
-from . import bench_disk, bench_misses, bench_overload, bench_sizing, bench_special, memcached
+from . import bench_compression, bench_disk, bench_misses, bench_overload, bench_sizing, bench_special, memcached
 from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import Pinning, Ports, Server, has_memcached
@@ -262,7 +262,7 @@ def run(options: argparse.Namespace) -> int:
         workers=options.workers,
         encrypted=options.encrypted,
     )
-    left_out = (OVERLOAD | DISK | bench_misses.RUN).keys() - SMOKE_OVERLOAD if bench.smoke else set()
+    left_out = (OVERLOAD | DISK | bench_misses.RUN | bench_compression.RUN).keys() - SMOKE_OVERLOAD if bench.smoke else set()
     names = options.case or [name for name in NAMES if name not in left_out]
     passes = [(bench, names)]
     if bench.smoke and bench.before is None:
@@ -290,8 +290,8 @@ def run(options: argparse.Namespace) -> int:
         )
     for each, chosen in passes:
         run_costs(each, chosen, report)
-        others = bench_special.RUN | bench_misses.RUN | bench_sizing.RUN | bench_disk.RUN | bench_overload.RUN
-        for name, run_case in others.items():
+        others = bench_special.RUN | bench_misses.RUN | bench_compression.RUN | bench_sizing.RUN
+        for name, run_case in (others | bench_disk.RUN | bench_overload.RUN).items():
             if name in chosen:
                 try:
                     report["cases"].append({"case": name, **run_case(each)})
