@@ -28,6 +28,7 @@ extension ItemTable {
         }
         var chunks = 0
         var chunksWanted = 0
+        var (compressedItems, savedBytes, references) = (0, 0, [Int: Int]())
         for segment in 0..<segments.rowCount {
             let row = segments.rows[segment]
             guard row.role != .free, row.role != .index else { continue }
@@ -44,6 +45,12 @@ extension ItemTable {
                 offset += bytes
                 if record.kind == .filler { continue }
                 live += bytes
+                if record.isCompressed, record.kind == .item { compressedItems += 1 }
+                if record.isCompressed, !record.isChunked {
+                    let block = CompressedBlock(record.payload)
+                    savedBytes += block.plainBytes - block.bytes.count
+                    references[block.dictionaryID, default: 0] += 1
+                }
                 if record.kind == .chunk {
                     chunks += 1
                     continue
@@ -131,6 +138,12 @@ extension ItemTable {
         compare("bytes of tombstones", tombstoneBytes, self.tombstoneBytes)
         compare("bytes of gaps", gaps, segments.gapBytes)
         compare("chunks", chunks, chunksWanted)
+        compare("compressed items", compressedItems, compressor.statistics.items)
+        compare("saved bytes", savedBytes, compressor.statistics.savedBytes)
+        let dictionaries = compressor.image?.dictionaries ?? [:]
+        for id in Compressor.ids {
+            compare("records of dictionary \(id)", references[id] ?? 0, dictionaries[id]?.references ?? 0)
+        }
         for slice in slices {
             let seen = rowsSeen[slice, default: (0, 0, 0)]
             compare("items of slice \(slice)", seen.items, Int(rows[slice].pointee.count))

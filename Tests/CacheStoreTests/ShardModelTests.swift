@@ -95,7 +95,14 @@ import Testing
 
     /// Runs a stream on both. With little memory the model learns of evictions by looking, and each must be covered by
     /// the shard's counter.
-    func run(seed: UInt64, configuration: StoreConfiguration, keyCount: Int, valueBytesMax: Int, steps: Int) throws {
+    func run(
+        seed: UInt64,
+        configuration: StoreConfiguration,
+        keyCount: Int,
+        valueBytesMax: Int,
+        steps: Int,
+        compression: CompressionMode = .off
+    ) throws {
         var stream = Stream(seed: seed, keyCount: keyCount, valueBytesMax: valueBytesMax)
         let hasher = stream.hasher
         let memory = KeptMemory()
@@ -105,6 +112,7 @@ import Testing
         var lost: UInt64 = 0
         let isAmple = configuration.memoryBytes > 1 << 24
         for step in 0..<steps {
+            shard.compression = compression
             if stream.chance(20) { time += UInt64.random(in: 0...2000, using: &stream.random) }
             let now = at(time)
             model.settle(now)
@@ -270,6 +278,21 @@ import Testing
             keyCount: kibibytes * 10,
             valueBytesMax: max(40_000, kibibytes * 80),
             steps: 5000
+        )
+    }
+
+    @Test(
+        arguments: [(31, 32_768, .always), (33, 100, .always), (35, 100, .whenFull)] as [(UInt64, Int, CompressionMode)]
+    )
+    func `compression changes no result`(seed: UInt64, kibibytes: Int, mode: CompressionMode) throws {
+        let configuration = StoreConfiguration(memoryBytes: kibibytes << 10, itemBytesMax: 30_000)
+        try run(
+            seed: seed,
+            configuration: configuration,
+            keyCount: 300,
+            valueBytesMax: 40_000,
+            steps: 4000,
+            compression: mode
         )
     }
 

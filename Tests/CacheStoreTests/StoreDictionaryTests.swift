@@ -25,6 +25,7 @@ import Testing
         var random: Xoshiro256
         var store: TestStore
         let sizes: [Int]
+        var compression = CompressionMode.off
         var model: [Int: [[UInt8]: Entry]] = [0: [:], 4096: [:]]
         /// Items that the store has lost, and the most that it may have lost before its last restart.
         var (lost, excused) = (0, 0)
@@ -93,6 +94,7 @@ import Testing
             let (shard, keys) = (store.shard(of: slice), keys[slice] ?? [])
             let key = keys[draw(0..<keys.count)]
             let hash = KeyHash.hash(key)
+            shard.pointee.compression = compression
             switch draw(0..<10_000) {
             case 0..<2: try restart(label)
             case 2..<10:
@@ -115,10 +117,7 @@ import Testing
                 let version = store.nextVersion()
                 let entry = Entry(
                     key: key,
-                    value: Array(
-                        repeating: UInt8(truncatingIfNeeded: version),
-                        count: draw(0..<(draw(0..<100) == 0 ? itemBytesMax : 900))
-                    ),
+                    value: Catalogue.value(Int(version), bytes: draw(0..<(draw(0..<100) == 0 ? itemBytesMax : 900))),
                     flags: UInt32(draw(0..<300)),
                     expiry: draw(0..<4) == 0 ? store.now.unixSeconds + UInt32(draw(1..<20)) : 0,
                     version: version,
@@ -132,8 +131,9 @@ import Testing
         }
     }
 
-    private func run(seed: UInt64, sizes: [Int]) throws -> Run {
+    private func run(seed: UInt64, sizes: [Int], compression: CompressionMode = .off) throws -> Run {
         var run = Run(seed: seed, sizes: sizes)
+        run.compression = compression
         let label = Comment(rawValue: "seed \(seed)")
         for step in 1...50_000 {
             try run.step(label)
@@ -146,6 +146,18 @@ import Testing
     func `with enough memory the store has exactly what the dictionary has`(seed: UInt64) throws {
         let run = try run(seed: seed, sizes: [16_000, 20_000, 40_000, 300_000])
         #expect(run.lost == 0 && run.copies > 0, "seed \(seed)")
+    }
+
+    @Test func `the same with every item compressed`() throws {
+        let run = try run(seed: 1, sizes: [16_000, 20_000, 40_000, 300_000], compression: .always)
+        let statistics = run.store.statistics
+        #expect(run.lost == 0 && run.copies > 0 && statistics.compression.items * 10 > statistics.items * 9)
+    }
+
+    @Test(arguments: [CompressionMode.always, .whenFull])
+    func `with little memory and compression a hit is right`(mode: CompressionMode) throws {
+        let run = try run(seed: 15, sizes: [1000, 1200, 1500], compression: mode)
+        #expect(run.lost > 0 && run.store.statistics.compression.items > 0)
     }
 
     @Test(arguments: [11, 12, 13, 14] as [UInt64])

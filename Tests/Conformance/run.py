@@ -6,6 +6,7 @@
                                  difference between 1.6.18 and 1.6.45 and no other; the same of `rewritings`
     … --cache-aside              Henge with `--cache-aside '*'`; `cache-aside.txt` and `refills` have the differences
     … --disk                     Henge with a disk tier, to which every item goes at once; see `demotions`
+    … --compression              Henge with every value compressed
     … --through node             two nodes with two workers, of which the replica is asked; or `gateway`, before them
     … --bridge PHASE             through a bridge in that phase
     … --generated 1000           so many conversations that are drawn from the seed, after the cases; see `drawing`
@@ -376,7 +377,10 @@ def old_server(options: argparse.Namespace) -> Iterator[tuple[str, int]]:
     """A bridge's old server. Where it executes the requests, it must answer as 1.6.45, so a node stands in for it."""
     if options.bridge in ("old", "to-old"):
         with nodes.Cluster(options.henge, 1, seeds=False) as cluster:
-            cluster.start_all()
+            for node in cluster.nodes if options.compression else ():
+            node.arguments += ("--compression", "lz4")
+            node.environment |= {"_HENGE_COMPRESS_ALL": "1"}
+        cluster.start_all()
             cluster.wait_ready()
             yield cluster.nodes[0].client
     else:
@@ -421,6 +425,7 @@ def main() -> int:
     parser.add_argument("--self-check", action="store_true", help="memcached in the place of Henge")
     parser.add_argument("--cache-aside", action="store_true", help="Henge with cache-aside for all keys")
     parser.add_argument("--disk", action="store_true", help="Henge with all items on disk")
+    parser.add_argument("--compression", action="store_true", help="Henge with every value compressed")
     parser.add_argument("--through", choices=("node", "gateway"), help="two nodes, and what is asked")
     parser.add_argument("--bridge", choices=bridges.STEPS, help="through a bridge in this phase")
     parser.add_argument("--seed", type=int, default=None, help="repeats the cuts of an earlier run")
@@ -436,6 +441,7 @@ def main() -> int:
         parser.error("exactly one of --henge and --self-check")
     given = {"--cache-aside": options.cache_aside, "--disk": options.disk, f"--through {options.through}": options.through}
     given[f"--bridge {options.bridge}"] = options.bridge
+    given["--compression"] = options.compression
     flags = [flag for flag, is_given in given.items() if is_given]
     if flags and options.self_check:
         parser.error(f"{flags[0]} needs --henge")
@@ -469,6 +475,10 @@ def main() -> int:
                 generate(comparison, numbers, protocols)
                 if cases and not options.case:
                     memccapable(address[1], comparison, MEMCCAPABLE_REFUSES)
+                if options.compression:
+                    compressed = cluster.metrics("n1")['henge_compression_attempts_total{result="compressed"}']
+                    print(f"{compressed:.0f} values were compressed")
+                    comparison.count("compression", "" if compressed else "no value was compressed")
                 if demotions:
                     line, problem = demotions.report()
                     print(line)

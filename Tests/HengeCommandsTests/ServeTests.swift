@@ -70,7 +70,7 @@ import Testing
             "store.max-item-size": "2M", "stop.on-stop": "none", "admin.listen": "[::1]", "log.level": "debug",
             "client.backlog": "77", "client.listings": "node", "cluster.cas-bits": "32",
             "client.disable-flush-all": "", "client.disable-watch": "", "admin.hide-keys": "",
-            "store.save-on-stop": "", "store.saved-lifetime": "10m", "stop.delay": "5s",
+            "store.compression": "lz4", "store.save-on-stop": "", "store.saved-lifetime": "10m", "stop.delay": "5s",
             "admin.socket": "/run/a.sock", "admin.tokens-file": "/etc/tokens", "admin.metrics-listen": "0.0.0.0:9",
             "admin.insecure": "", "admin.tls-certificate": "c.pem --admin-tls-key k.pem",
             "admin.tls-key": "k.pem --admin-tls-certificate c.pem", "admin.prefix-separator": "/",

@@ -33,7 +33,7 @@ HEADINGS = (
 BUILD, THREE_MACHINES, CHECK, SYSTEMD, SEVERAL_NODES = HEADINGS
 PROGRAM_BYTES_MAX = 40 << 20
 # What the program may need of a Debian that has nothing else.
-LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libsodium23", "libgcrypt20", "libssl3"}
+LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libsodium23", "libgcrypt20", "libssl3", "liblz4-1"}
 
 
 def commands(heading: str, page: str = INSTALL) -> str:

@@ -16,6 +16,7 @@ METRIC_SOURCES = (
     "Sources/Node/NodeAdmin/Metrics.swift",
     "Sources/Node/NodeAdmin/Metrics+CacheAside.swift",
     "Sources/Node/NodeAdmin/Metrics+Clients.swift",
+    "Sources/Node/NodeAdmin/Metrics+Compression.swift",
     "Sources/Node/NodeAdmin/Metrics+Disk.swift",
     "Sources/Node/NodeAdmin/Metrics+Gateways.swift",
     "Sources/Node/NodeAdmin/Metrics+Buffers.swift",

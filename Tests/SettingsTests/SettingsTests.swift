@@ -55,6 +55,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("store.memory", "1GiB", "\"1GiB\""), ("store.max-item-size", "2M", "\"2M\""),
     ("store.buffer-memory", "32M", "\"32M\""), ("cluster.rebalance-rate", "50M", "\"50M\""),
     ("store.save-on-stop", "true", "true"), ("store.saved-lifetime", "10m", "\"10m\""),
+    ("store.compression", "lz4", "\"lz4\""),
     ("stop.on-stop", "drain", "\"drain\""), ("stop.delay", "5s", "\"5s\""),
     ("admin.listen", "[::1]", "\"[::1]\""), ("log.level", "debug", "\"debug\""),
     ("admin.socket", "/run/a.sock", "\"/run/a.sock\""), ("admin.tokens-file", "/etc/tokens", "\"/etc/tokens\""),

@@ -16,7 +16,7 @@ struct SettingDescription {
         "client.max-connections", "client.idle-timeout", "cluster.replicas", "cluster.partition", "cluster.fill-delay",
         "cluster.fence-delay", "cluster.cas-bits", "cluster.finalize-delay", "cluster.rebalance-rate",
         "store.save-on-stop", "cache-aside.prefixes", "cache-aside.wait", "cache-aside.window", "stop.delay",
-        "log.level", "cluster.max-gateway-links",
+        "log.level", "cluster.max-gateway-links", "store.compression",
     ]
     private static let reloadedFiles: Set<String> = [
         "client.tls-certificate", "client.tls-key", "client.tls-client-ca", "client.users-file", "admin.tokens-file",

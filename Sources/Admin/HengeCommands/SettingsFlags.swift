@@ -56,6 +56,7 @@ struct SettingsFlags: ParsableArguments {
     @Option(name: .long, help: help("store.memory", "SIZE")) var memory: String?
     @Option(name: .long, help: help("store.buffer-memory", "SIZE")) var bufferMemory: String?
     @Option(name: .customLong("max-item-size"), help: help("store.max-item-size", "SIZE")) var maxItemSize: String?
+    @Option(name: .long, help: help("store.compression", "METHOD")) var compression: String?
     @Flag(name: .long, help: help("store.save-on-stop", "")) var saveOnStop = false
     @Option(name: .long, help: help("store.saved-lifetime", "TIME")) var savedLifetime: String?
     @Option(name: .long, help: help("disk.path", "DIR"), completion: .directory) var diskPath: String?
@@ -162,6 +163,7 @@ struct SettingsFlags: ParsableArguments {
         add("store.memory", "--memory", memory)
         add("store.buffer-memory", "--buffer-memory", bufferMemory)
         add("store.max-item-size", "--max-item-size", maxItemSize)
+        add("store.compression", "--compression", compression)
         add("store.save-on-stop", "--save-on-stop", saveOnStop ? "true" : nil)
         add("store.saved-lifetime", "--saved-lifetime", savedLifetime)
         add("disk.path", "--disk-path", diskPath)

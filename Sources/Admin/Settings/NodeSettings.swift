@@ -188,6 +188,7 @@ package struct NodeSettings: Hashable, Sendable {
     static let stopDelaySecondsMax = 3600
     /// Whether a stop writes the store to the data directory.
     package var savesOnStop = false
+    package var compression = ValueCompression.off
     /// How long after a stop its items may still come back.
     package var savedLifetimeSeconds = 300
     static let savedLifetimeSecondsMax = 30 * 24 * 3600
@@ -260,6 +261,7 @@ package struct NodeSettings: Hashable, Sendable {
         cacheAside = newer.cacheAside
         stopDelaySeconds = newer.stopDelaySeconds
         savesOnStop = newer.savesOnStop
+        compression = newer.compression
         logLevel = newer.logLevel
     }
 
@@ -306,6 +308,12 @@ package enum TLSVersion: String, CaseIterable, Hashable, Sendable {
 package enum CASBits: String, CaseIterable, Hashable, Sendable {
     case short = "32"
     case long = "64"
+}
+
+/// How a full store compresses values.
+package enum ValueCompression: String, CaseIterable, Hashable, Sendable {
+    case off
+    case lz4
 }
 
 /// How nodes gossip.

@@ -555,6 +555,19 @@ package enum SettingsTable {
                 settings.itemBytesMax = try value.asBytes(in: 1024...(128 << 20))
             }
         ),
+        Setting(
+            "store.compression",
+            "--compression",
+            .choice,
+            help: """
+                off, or lz4 to compress values in memory when the store is full, so that it holds more items; clients \
+                see no difference; needs cluster version 4
+                """,
+            show: { quoted($0.compression.rawValue) },
+            apply: { value, settings throws(SettingsError) in
+                settings.compression = try value.asChoice(ValueCompression.self)
+            }
+        ),
     ]
 
     private static let disk: [Setting] = [

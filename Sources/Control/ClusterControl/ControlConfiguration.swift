@@ -1,3 +1,4 @@
+package import CacheStore
 package import ClusterCore
 package import ClusterLog
 
@@ -11,6 +12,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var stopDelayMilliseconds: UInt64 = 0
     /// Whether a stop ends with a checkpoint that the shell saves.
     package var savesOnStop = false
+    /// It takes effect from cluster version 4 on.
+    package var compression = CompressionMode.off
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for doctor checks to compare; at
     /// most 255 bytes.
     package var compared = ""

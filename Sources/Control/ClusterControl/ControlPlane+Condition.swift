@@ -88,6 +88,14 @@ extension ControlPlane {
             )
         }
         condition.strangers = membership.strangers(now: now.instant)
+        if isCompressionAwaitingUpgrade {
+            condition.settingsWarnings.append(
+                """
+                compression is configured but off, because it needs cluster version \(ClusterVersion.fourth): upgrade all \
+                nodes, then run 'henge upgrade finalize'
+                """
+            )
+        }
         condition.isBelowDiskTierVersion = isBelowDiskTierVersion
         condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }

@@ -1,4 +1,5 @@
 import CacheNode
+import CacheStore
 package import ClusterCore
 import ClusterLog
 import Membership
@@ -32,6 +33,13 @@ extension ControlPlane {
     /// Whether this node is configured with cache-aside, in a cluster whose version cannot have it.
     var isCacheAsideAwaitingUpgrade: Bool {
         configuration.changeable.cacheAside.isOn && clusterVersion < .third && leaseUntil.nanoseconds > 0
+    }
+
+    /// Off while the node may still return to release 0.4, which cannot read compressed items.
+    var compression: CompressionMode { clusterVersion < .fourth ? .off : configuration.changeable.compression }
+
+    var isCompressionAwaitingUpgrade: Bool {
+        compression != configuration.changeable.compression && leaseUntil.nanoseconds > 0
     }
 
     var itemRules: ItemRules {

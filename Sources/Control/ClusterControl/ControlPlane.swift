@@ -280,6 +280,8 @@ package struct ControlPlane: ~Copyable {
         if replication.noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
         let rules = itemRules
         if replication.note(rules) { call.send(.itemRules(rules)) }
+        let mode = compression
+        if replication.note(compression: mode) { call.send(.compression(mode)) }
         sendClockLead(&call)
         if !areMembersSettled {
             refreshRing(&call)

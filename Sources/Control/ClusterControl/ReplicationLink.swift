@@ -1,4 +1,5 @@
 import CacheNode
+import CacheStore
 import ClusterCore
 
 /// What the control plane knows of the replication plane, which carries out its commands on another thread.
@@ -27,6 +28,7 @@ struct ReplicationLink: Sendable {
     private var clockNumber: UInt64?
     private var rebalanceBytesPerSecond = 0
     private var itemRules = ItemRules()
+    private var compression = CompressionMode.off
     private var isClockAhead = false
     /// What was last sent about each member, by its number.
     private var peers: [ReplicationCommand.Peer?] = []
@@ -56,6 +58,8 @@ struct ReplicationLink: Sendable {
 
     /// Returns whether the rules have changed, and must be sent.
     mutating func note(_ rules: ItemRules) -> Bool { exchange(&itemRules, with: rules) != rules }
+
+    mutating func note(compression mode: CompressionMode) -> Bool { exchange(&compression, with: mode) != mode }
 
     /// The same for `ClusterClock.isAhead`.
     mutating func note(isClockAhead isAhead: Bool) -> Bool { exchange(&isClockAhead, with: isAhead) != isAhead }

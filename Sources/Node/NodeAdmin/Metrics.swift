@@ -173,6 +173,12 @@ enum Metrics {
             "Bytes that the store freed in some shards for others, or because store.memory was reduced.",
             facts.store.surrenderedBytes
         )
+        page.gauge(
+            "henge_store_small_pool_bytes",
+            "Bytes of the store's segments in which new items wait for their first read.",
+            UInt64(facts.store.smallPoolBytes)
+        )
+        page.add(facts.store.compression)
     }
 
     private static func tenantItems(_ facts: NodeStatistics, _ page: inout Page) {

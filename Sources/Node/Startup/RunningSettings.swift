@@ -1,5 +1,6 @@
 import Accounts
 package import AdminServer
+import CacheStore
 import ClusterControl
 import ClusterCore
 import Dispatch
@@ -140,6 +141,10 @@ package final class RunningSettings: Sendable {
         live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
         live.control.stopDelayMilliseconds = UInt64(settings.stopDelaySeconds) * 1000
         live.control.savesOnStop = settings.savesOnStop
+        if settings.compression == .lz4 {
+            // Tests use this variable to compress every item.
+            live.control.compression = RuntimeConfiguration.variable("_HENGE_COMPRESS_ALL") == nil ? .whenFull : .always
+        }
         live.control.replicas = settings.replicas
         live.control.partition = settings.partition
         live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds

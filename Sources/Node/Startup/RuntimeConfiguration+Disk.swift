@@ -40,5 +40,5 @@ extension RuntimeConfiguration {
         self.disk = disk
     }
 
-    private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+    static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
 }

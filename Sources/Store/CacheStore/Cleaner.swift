@@ -3,8 +3,8 @@ import Glibc
 
 /// Finds free segments for a shard: from the pool while that has some, and otherwise by cleaning one segment after another.
 ///
-/// `chooseVictim` is the only choice of a segment, `displace` the only way in which an item leaves memory for lack of it,
-/// and `evict` the only way in which it leaves the shard.
+/// `chooseVictim` with `alternative` is the only choice of a segment, `displace` the only way in which an item leaves memory for lack of it,
+/// and `evict` the only way in which it leaves the shard. The `EvictionPolicy` decides which pool is cleaned and what stays.
 /// Work is measured in *records*: each counts one, and one more for every `bytesPerRecord` of a live one.
 struct Cleaner: ~Copyable {
     /// Segments that cleaning may use and writes may not: what it moves must go somewhere.
@@ -19,8 +19,8 @@ struct Cleaner: ~Copyable {
     static let examinedMax = 4096
     /// With `prefersCompaction`, a segment is compacted if so many hundredths of it are gaps.
     private static let resyncGapPercent = 6
-    /// The small pool's share of the items' segments: one part in this many.
-    private static let smallShare = 10
+    /// After so many records without a free segment, a write no longer compresses or keeps items that the disk does not take.
+    static let effortMax = 4 * examinedMax
     /// Records that are looked up together, so that their cache misses overlap.
     private static let batchMax = 16
     private static let bytesPerRecord = 512
@@ -30,6 +30,8 @@ struct Cleaner: ~Copyable {
         case expired
         /// It is sparse: live items move, and keep their frequency.
         case compact
+        /// The same for a segment of plain values that shrink.
+        case compress
         /// S3-FIFO: what was read moves to the main pool, and the rest leaves.
         case evict
         /// Its items go to the disk if they can, and stay otherwise.
@@ -40,6 +42,10 @@ struct Cleaner: ~Copyable {
     private struct Victim {
         let segment: UInt32
         let purpose: Purpose
+        /// It is of the main pool, and cleaned only so that the small pool grows. That never costs a read item.
+        var isOptional = false
+        /// Values below this length stay, because the disk does not take them and others can make the room.
+        var keptBytesBelow = 0
         var offset = 0
     }
 
@@ -52,8 +58,10 @@ struct Cleaner: ~Copyable {
 
     private let inPlace = InPlace()
     private(set) var account: PoolAccount
-    private let ghosts: GhostTable
-    private let promotionHits: UInt8
+    private(set) var ghosts: Ghosts
+    private var policy: EvictionPolicy
+    private var survey = DemotionSurvey()
+    private let evenShare: Int
     /// `reserve`, or less in a tiny shard.
     private let reserveCount: Int
     private var victim: Victim?
@@ -68,31 +76,69 @@ struct Cleaner: ~Copyable {
 
     init(pool: SegmentPool, shard: Int) {
         account = PoolAccount(pool: pool, shard: shard)
-        ghosts = pool.ghostTable(of: shard)
-        promotionHits = pool.configuration.promotionHits
+        ghosts = Ghosts(pool.ghostTable(of: shard))
+        policy = EvictionPolicy(promotionHits: pool.configuration.promotionHits, protectsUnread: pool.disk == nil)
+        evenShare = pool.evenShare
         reserveCount = pool.evenShare < 32 ? 1 : Self.reserve
     }
 
     var isCleaning: Bool { victim != nil }
 
-    // MARK: Ghosts
+    // MARK: For the policy
 
-    /// Whether a new key was evicted from the small pool shortly before. It is forgotten.
+    /// Whether a new item enters the main pool, because its key was evicted shortly before. The ghost is forgotten.
     @inline(__always)
-    func takeGhost(_ hash: UInt64) -> Bool { ghosts.remove(hash) }
+    mutating func admits(_ hash: UInt64, bytes: Int, version: UInt64) -> Bool {
+        guard let ghost = ghosts.table.remove(hash) else { return false }
+        let draw = EvictionPolicy.draw(hash: hash, version: version)
+        return policy.admits(ghost, bytes: bytes, draw: draw, weight: Ghosts.sampleWeight)
+    }
 
+    /// Counts a miss of a sampled key, and returns whether it was the first of a ghost.
+    @inline(never)
+    mutating func noteMiss(_ hash: UInt64) -> Bool {
+        guard policy.protectsUnread, let ghost = ghosts.table.markMissed(hash) else { return false }
+        policy.noteMiss(of: ghost, weight: Ghosts.sampleWeight)
+        return true
+    }
+
+    /// Counts a read of an item whose frequency is below the maximum.
     @inline(__always)
-    func prefetchGhost(_ hash: UInt64) { Prefetch.read(ghosts.line(hash)) }
+    mutating func raiseFrequency(_ slot: SlotPointer) {
+        if Slot.isMain(slot.pointee), Slot.frequency(slot.pointee) == 0 { policy.noteRevival() }
+        slot.pointee &+= 1 &<< Slot.frequencyShift
+    }
 
-    /// Returns whether an item on disk was read shortly before: within as many disk hits as a quarter of the items in memory.
-    func noteDiskHit(_ hash: UInt64, itemsInMemory: Int) -> Bool {
-        let recent = ghosts.limited(to: itemsInMemory / 4)
-        if recent.remove(~hash) { return true }
-        recent.insert(~hash)
-        return false
+    /// Lowers an item's frequency by the cost of one pass.
+    func age(_ slot: SlotPointer, _ record: Record, hash: UInt64) {
+        let (before, draw) = (Slot.frequency(slot.pointee), EvictionPolicy.draw(hash: hash, version: record.version))
+        let after = policy.aged(before, bytes: record.isStub ? 0 : record.plainByteCount, draw: draw)
+        slot.pointee &-= UInt64(before - after) &<< Slot.frequencyShift
+    }
+
+    private mutating func observe(_ items: borrowing ItemTable) {
+        ghosts.resize(itemCount: items.itemCount)
+        policy.observe(
+            itemCount: items.itemCount - items.stubs.count,
+            itemBytes: items.itemBytes + items.compressor.statistics.savedBytes,
+            small: items.segments.small.count,
+            main: items.segments.main.count
+        )
     }
 
     // MARK: For writes
+
+    /// Whether what is written or moved now is compressed.
+    @inline(__always)
+    func compresses(_ items: borrowing ItemTable) -> Bool {
+        let mode = items.compressor.mode
+        guard mode == .whenFull else { return mode == .always }
+        let count = items.segments.count
+        let liveCount = count - items.segments.gapBytes / items.layout.segmentBytes
+        // A resync may bring more than fits, and faster than the balancer makes room.
+        return (account.isPoolScarce && liveCount * 100 > count * SegmentTable.sparseBelow)
+            || (prefersCompaction && liveCount > evenShare / 2)
+    }
 
     /// A write's share of the cleaning while fewer than `lowWater` segments are free.
     @inline(never)
@@ -106,15 +152,18 @@ struct Cleaner: ~Copyable {
         let wanted = count + reserveCount
         var (inVain, examined, best) = (0, 0, items.segments.freeCount)
         while items.segments.freeCount < wanted {
-            if victim == nil, !findRoom(for: wanted, &items, now) { return false }
-            guard let purpose = victim?.purpose else { continue }
+            if victim == nil, !findRoom(for: wanted, effort: inVain, &items, now) { return false }
+            if inVain >= Self.effortMax { victim?.keptBytesBelow = 0 }
+            guard let current = victim else { continue }
             let records = cleanBatch(limit: .max, sparesRead: examined < Self.examinedMax, &items, now)
             // Compaction does not show that unread items are scarce.
-            if purpose == .evict { examined += records }
+            if current.purpose == .evict, !current.isOptional { examined += records }
             inVain += records
             // What moves takes a segment before its own becomes free, so only a new maximum is progress.
             if items.segments.freeCount > best { (inVain, examined, best) = (0, 0, items.segments.freeCount) }
-            if inVain > Self.examinedMax + items.segments.count * items.layout.segmentBytes / Record.headerBytes {
+            if inVain > Self.effortMax + Self.examinedMax + items.segments.count * items.layout.segmentBytes
+                / Record.headerBytes
+            {
                 return false
             }
         }
@@ -122,15 +171,16 @@ struct Cleaner: ~Copyable {
     }
 
     /// Borrows blocks or begins to clean a segment. False if neither is possible.
-    private mutating func findRoom(for freeCount: Int, _ items: inout ItemTable, _ now: Now) -> Bool {
+    private mutating func findRoom(for freeCount: Int, effort: Int = 0, _ items: inout ItemTable, _ now: Now) -> Bool {
         let missing = freeCount - items.segments.freeCount
         if account.borrow(missing, .convenient, isResync: prefersCompaction, for: &items) { return true }
-        let next = chooseVictim(&items.segments, now)
+        var next = chooseVictim(&items, now)
         let wouldEvict = next == nil || next?.purpose == .evict
         if wouldEvict, account.borrow(missing, .urgent, isResync: prefersCompaction, for: &items) {
             return true
         }
         account.note(shortage: wouldEvict ? 1 : 0, isResync: prefersCompaction)
+        if wouldEvict, let usual = next { next = alternative(to: usual, effort: effort, &items, now) }
         if let next { begin(next, &items, now) }
         return next != nil
     }
@@ -167,22 +217,23 @@ struct Cleaner: ~Copyable {
         }
     }
 
-    /// Borrows the reserve, which a shard that continues from an image lacks.
-    mutating func borrowReserve(for items: inout ItemTable) { _ = account.borrow(Self.reserve, .urgent, for: &items) }
+    /// Continues from an image, which has neither the reserve nor the policy's state.
+    mutating func resume(_ items: inout ItemTable) {
+        _ = account.borrow(Self.reserve, .urgent, for: &items)
+        observe(items)
+        policy.adoptObservedShare()
+    }
 
     mutating func report(_ items: inout ItemTable, now: Now) -> MemoryReport {
         account.returnSurplus(of: &items, keepsBatch: true)
-        func age(_ list: SegmentList) -> UInt64? {
-            guard list.count > 0 else { return nil }
-            return now.unixMilliseconds - min(now.unixMilliseconds, items.segments.rows[Int(list.oldest)].openedAt)
-        }
+        observe(items)
         // A main pool that is cleaned faster than the small one has only items that are being read.
-        let (small, main) = (age(items.segments.small), age(items.segments.main))
+        let (small, main) = items.segments.ages(now)
         return MemoryReport(
             segmentCount: items.segments.count,
             pinnedCount: items.stubs.count == 0 ? 0 : items.segments.stubs.count + items.segments.index.count,
             gapBytes: items.segments.gapBytes,
-            ageMilliseconds: Self.evictsFromSmall(items.segments) ? small : main.map { min($0, small ?? .max) },
+            ageMilliseconds: policy.smallHasSurplus ? small : main.map { min($0, small ?? .max) },
             demand: account.report()
         )
     }
@@ -197,9 +248,10 @@ struct Cleaner: ~Copyable {
         var left = limit
         while left > 0, items.segments.freeCount < Self.lowWater + count {
             if victim == nil {
-                guard let next = chooseVictim(&items.segments, now) else { break }
+                guard var next = chooseVictim(&items, now) else { break }
                 let openedAt = items.segments.rows[Int(next.segment)].openedAt
                 if next.purpose == .evict, evictsUntil.map({ openedAt > $0 }) ?? true { break }
+                if next.purpose == .evict { next = alternative(to: next, effort: 0, &items, now) }
                 begin(next, &items, now)
             }
             left -= cleanBatch(limit: left, sparesRead: true, &items, now)
@@ -212,22 +264,45 @@ struct Cleaner: ~Copyable {
     // MARK: The victim
 
     /// An expired segment, a sparse one, or the oldest of the pool that has too many.
-    private func chooseVictim(_ segments: inout SegmentTable, _ now: Now) -> Victim? {
-        if let segment = segments.findExpired(now) { return Victim(segment: segment, purpose: .expired) }
+    private mutating func chooseVictim(_ items: inout ItemTable, _ now: Now) -> Victim? {
+        observe(items)
+        if let segment = items.segments.findExpired(now) { return Victim(segment: segment, purpose: .expired) }
         // A compaction without room would evict items of any age.
-        if segments.freeCount > 0 {
-            if let segment = segments.findSparsest() { return Victim(segment: segment, purpose: .compact) }
-            let gapBytes = segments.segmentBytes * Self.resyncGapPercent / 100
-            if prefersCompaction, let segment = segments.findLargestGaps(above: gapBytes) {
+        if items.segments.freeCount > 0 {
+            if let segment = items.segments.findSparsest() { return Victim(segment: segment, purpose: .compact) }
+            let gapBytes = items.layout.segmentBytes * Self.resyncGapPercent / 100
+            if prefersCompaction, let segment = items.segments.findLargestGaps(above: gapBytes) {
                 return Victim(segment: segment, purpose: .compact)
             }
         }
-        let oldest = Self.evictsFromSmall(segments) ? segments.small.oldest : segments.main.oldest
+        let oldest = policy.smallHasSurplus ? items.segments.small.oldest : items.segments.main.oldest
         return oldest == SegmentTable.none ? nil : Victim(segment: oldest, purpose: .evict)
     }
 
-    private static func evictsFromSmall(_ segments: SegmentTable) -> Bool {
-        segments.main.count == 0 || segments.small.count * smallShare > segments.small.count + segments.main.count
+    /// A way to make room that loses less than evicting from `usual`, at the price of more work; or `usual`.
+    ///
+    /// - Parameter effort: the records that the write has cleaned without freeing a segment.
+    private mutating func alternative(to usual: Victim, effort: Int, _ items: inout ItemTable, _ now: Now) -> Victim {
+        guard effort < Self.effortMax, items.segments.freeCount > 0 else { return usual }
+        let (small, main) = (items.segments.small.oldest, items.segments.main.oldest)
+        // What was stored while there was room is at the old end of its pool.
+        if items.compressor.mode != .off {
+            if items.compressStart(of: small) { return Victim(segment: small, purpose: .compress) }
+            if items.compressStart(of: main) { return Victim(segment: main, purpose: .compress) }
+        }
+        if let bytesMin = items.disk?.configuration.itemBytesMin {
+            guard survey.hasLargeItems(items.segments, bytesMin: bytesMin) else { return usual }
+            // The pool ends in a long run of items that stay.
+            if effort >= Self.examinedMax, let segment = survey.findLargeItems(items.segments, bytesMin: bytesMin) {
+                return Victim(segment: segment, purpose: .demote)
+            }
+            return Victim(segment: usual.segment, purpose: .evict, keptBytesBelow: bytesMin)
+        }
+        guard usual.segment == small, effort < Self.examinedMax,
+            case (let smallAge?, let mainAge?) = items.segments.ages(now),
+            policy.growsSmall(smallAge: smallAge, mainAge: mainAge)
+        else { return usual }
+        return Victim(segment: main, purpose: .evict, isOptional: true)
     }
 
     private mutating func begin(_ next: Victim, _ items: inout ItemTable, _ now: Now) {
@@ -294,7 +369,25 @@ struct Cleaner: ~Copyable {
         return records &+ 1
     }
 
-    private func isRead(_ slot: UInt64) -> Bool { Slot.frequency(slot) >= (Slot.isMain(slot) ? 1 : promotionHits) }
+    private func isRead(_ slot: UInt64) -> Bool {
+        policy.isRead(frequency: Slot.frequency(slot), isMain: Slot.isMain(slot))
+    }
+
+    /// Whether an item survives an eviction from its segment.
+    @inline(__always)
+    private func stays(_ slot: UInt64, _ head: Record, _ sparesRead: Bool) -> Bool {
+        let isKept = policy.keeps(
+            frequency: Slot.frequency(slot),
+            isMain: Slot.isMain(slot),
+            bytes: head.plainByteCount
+        )
+        return (isKept && sparesRead) || (!head.isChunked && head.valueBytes < victim?.keptBytesBelow ?? 0)
+    }
+
+    /// Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
+    private func destination(_ slot: UInt64, _ purpose: Purpose) -> Slot.Kind {
+        Slot.isStub(slot) ? .stub : purpose == .evict || Slot.isMain(slot) || isRead(slot) ? .main : .small
+    }
 
     private mutating func cleanItem(
         _ work: Work,
@@ -311,12 +404,17 @@ struct Cleaner: ~Copyable {
         var frequency = Slot.frequency(before)
         if purpose == .demote, demote(slot, work.hash, &items, now) { return }
         if purpose == .evict {
-            guard sparesRead, isRead(before) else { return displace(slot, work.hash, &items, now) }
-            frequency = Slot.isMain(before) ? frequency - 1 : 0
+            guard stays(before, record, sparesRead) else { return displace(slot, work.hash, &items, now) }
+            let draw = EvictionPolicy.draw(hash: work.hash, version: record.version)
+            frequency = policy.keep(
+                frequency: frequency,
+                isMain: Slot.isMain(before),
+                bytes: record.plainByteCount,
+                draw: draw
+            )
         }
-        // Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
-        let pool: Slot.Kind = Slot.isStub(before) ? .stub : Slot.isMain(before) || isRead(before) ? .main : .small
-        guard let location = move(work, to: pool, expiry: record.expiry, &items, now) else {
+        let pool = destination(before, purpose)
+        guard let location = move(work, of: record, to: pool, purpose, &items, now) else {
             return displace(slot, work.hash, &items, now)
         }
         slot.pointee = Slot.moved(before, kind: pool, frequency: frequency, location: location)
@@ -331,19 +429,15 @@ struct Cleaner: ~Copyable {
         _ now: Now
     ) {
         let part = ChunkRecord(items.segments.record(work.location).raw).index
-        let found = items.index.first(work.hash) { slot in
-            let head = items.record(slot)
-            return head.isChunked && part < head.chunkCount && head.chunkLocation(part) == work.location
-        }
-        guard let slot = found else { preconditionFailure("a chunk at \(work.location) belongs to no item") }
+        let slot = items.slot(ofChunk: work.location)
         let head = items.record(slot.pointee)
         if items.isDead(head, work.hash, now) { return items.reap(slot, work.hash, now) }
         if purpose == .demote, demote(slot, work.hash, &items, now) { return }
-        let (isMain, isRead) = (Slot.isMain(slot.pointee), isRead(slot.pointee))
+        let isMain = Slot.isMain(slot.pointee)
         // The head's frequency changes when the head's own segment is cleaned.
         let isLeftBehind = isMain && items.segments.rows[Int(items.segments.segment(of: work.location))].role != .main
-        guard purpose != .evict || sparesRead && (isRead || isLeftBehind),
-            let location = move(work, to: isMain || isRead ? .main : .small, expiry: head.expiry, &items, now)
+        guard purpose != .evict || (sparesRead && isLeftBehind) || stays(slot.pointee, head, sparesRead),
+            let location = move(work, of: head, to: destination(slot.pointee, purpose), purpose, &items, now)
         else { return displace(slot, work.hash, &items, now) }
         head.setChunkLocation(part, location)
     }
@@ -351,13 +445,19 @@ struct Cleaner: ~Copyable {
     /// Moves a record to the end of a pool, and returns its new location. Nil if there is no room.
     private mutating func move(
         _ work: Work,
+        of head: Record,
         to pool: Slot.Kind,
-        expiry: UInt32,
+        _ purpose: Purpose,
         _ items: inout ItemTable,
         _ now: Now
     ) -> UInt64? {
         if items.segments.freeCount == 0 { _ = account.borrow(1, .urgent, for: &items) }
-        return items.move(work.location, bytes: work.bytes, to: pool, expiry: expiry, now: now)
+        var bytes = work.bytes
+        if purpose == .compress || compresses(items) {
+            items.compressRecord(at: work.location, of: head, hash: work.hash)
+            bytes = items.segments.record(work.location).byteCount
+        }
+        return items.move(work.location, bytes: bytes, to: pool, expiry: head.expiry, now: now)
     }
 
     // MARK: The exit
@@ -406,8 +506,9 @@ struct Cleaner: ~Copyable {
         _ items: inout ItemTable,
         now: Now
     ) {
-        if !Slot.isMain(slot.pointee) { ghosts.insert(hash) }
-        let record = items.record(slot.pointee)
+        let (record, isMain) = (items.record(slot.pointee), Slot.isMain(slot.pointee))
+        ghosts.noteEviction(hash, isMain: isMain)
+        if !record.isStub { policy.noteEviction(isMain: isMain, bytes: record.plainByteCount) }
         items.counters.countEviction(of: record, now: now)
         if !followsPeer { evictionLog.notifyObserver(of: hash) }
         if isRecorded, !evictionLog.record(Eviction(hash: hash, version: record.version)) {

@@ -23,6 +23,8 @@ struct ItemTable: ~Copyable {
     var index: HashIndex
     var segments: SegmentTable
     var open: OpenSegments
+    var compressor: Compressor
+    private let source = UnsafeMutablePointer<ValueSource>.allocate(capacity: 1)
     /// Only the counters of events are kept in it.
     var counters = StoreStatistics()
     /// The count includes the items on disk, and the bytes do not.
@@ -51,6 +53,19 @@ struct ItemTable: ~Copyable {
         index = HashIndex(layout: pool.layout, slices: slices, pages: image?.pages ?? [], segments: segments)
         self.segments = segments
         open = OpenSegments(segmentCount: pool.evenShare)
+        let compressor = Compressor(
+            shardBytes: pool.configuration.memoryBytes / pool.layout.shardCount,
+            plainBytesMax: pool.layout.recordBytesMax,
+            image: image?.compression
+        )
+        source.initialize(
+            to: ValueSource(
+                addresses: segments.addresses,
+                chunkBytes: pool.layout.chunkBytes,
+                dictionaries: compressor.table
+            )
+        )
+        self.compressor = compressor
         shares = image?.shares ?? [:]
         for row in image?.slices ?? [] {
             itemCount += Int(row.count)
@@ -76,16 +91,25 @@ struct ItemTable: ~Copyable {
         index.deallocate()
         segments.deallocate()
         open.deallocate()
+        source.deallocate()
     }
 
     var image: ShardImage {
-        ShardImage(slices: rows.image, segments: segments.image, pages: index.image, shares: shares, stubs: stubs)
+        ShardImage(
+            slices: rows.image,
+            segments: segments.image,
+            pages: index.image,
+            shares: shares,
+            stubs: stubs,
+            compression: compressor.image
+        )
     }
 
-    /// Makes a free segment of a block. Pointers to segment rows, and views of values in chunks, are invalid afterwards.
+    /// Makes a free segment of a block. Pointers to segment rows are invalid afterwards.
     mutating func add(block: UInt32) {
         segments.add(block: block)
         index.addresses = segments.addresses
+        source.pointee.addresses = segments.addresses
     }
 
     // MARK: Reading
@@ -120,6 +144,17 @@ struct ItemTable: ~Copyable {
         return slot
     }
 
+    /// The slot of the item that a chunk belongs to.
+    func slot(ofChunk location: UInt64) -> SlotPointer {
+        let chunk = ChunkRecord(segments.record(location).raw)
+        let found = index.first(chunk.hash) { slot in
+            let head = record(slot)
+            return head.isChunked && chunk.index < head.chunkCount && head.chunkLocation(chunk.index) == location
+        }
+        guard let found else { preconditionFailure("a chunk at \(location) belongs to no item") }
+        return found
+    }
+
     /// Whether an item is expired, or an item or tombstone flushed.
     @inline(__always)
     func isDead(_ record: Record, _ hash: UInt64, _ now: Now) -> Bool {
@@ -141,9 +176,7 @@ struct ItemTable: ~Copyable {
         let frequency = Slot.frequency(slot)
         return ItemView(
             key: record.key,
-            value: record.isChunked
-                ? ItemValue(chunked: record, addresses: segments.addresses, chunkBytes: layout.chunkBytes)
-                : ItemValue(record.body),
+            value: record.isPlain ? ItemValue(record.body) : ItemValue(record, source: source),
             flags: record.flags,
             expiry: isTombstone ? 0 : record.expiry,
             version: record.version,
@@ -182,6 +215,14 @@ struct ItemTable: ~Copyable {
         open.append(bytes, pool: pool, expiry: expiry, &segments, now: now)
     }
 
+    /// Writes an item into bytes that `append` has returned.
+    @inline(__always)
+    mutating func write(_ draft: RecordDraft, at location: UInt64, unixSeconds: UInt32) {
+        let record = segments.record(location)
+        record.write(draft, unixSeconds: unixSeconds)
+        if draft.isCompressed { compressor.count(record, sign: 1) }
+    }
+
     /// Moves a record, without its chunks, to the end of a pool. The caller updates what points to it.
     mutating func move(_ old: UInt64, bytes: Int, to pool: Slot.Kind, expiry: UInt32, now: Now) -> UInt64? {
         let place =
@@ -200,6 +241,7 @@ struct ItemTable: ~Copyable {
         if withChunks, record.isChunked {
             for index in 0..<record.chunkCount { release(record.chunkLocation(index), withChunks: false) }
         }
+        if record.isCompressed { compressor.count(record, sign: -1) }
         segments.fill(location, bytes: record.byteCount)
     }
 

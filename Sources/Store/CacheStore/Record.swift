@@ -6,6 +6,7 @@ import Glibc
 ///
 ///     bits 0–19 length of the value (filler: bytes / 4) │ 20–21 kind │ 22–23 size of the flags │ 24 unique apart
 ///          25 in chunks │ 26 fetched │ 27–29 stale, won, key came encoded (`MetaFlags`) │ 30 a `Stub`, which differs in the rest
+///          31 compressed: the value or chunk is a `CompressedBlock`; of an item in chunks, some of them are
 ///
 ///      0 word    4 last access (24 bits of seconds), key length (8)    8 version    16 expiry    20 [flags] [unique]
 ///        key, value
@@ -35,6 +36,7 @@ struct Record {
     static let uniqueBit: UInt32 = 1 << 24
     static let chunkedBit: UInt32 = 1 << 25
     static let fetchedBit: UInt32 = 1 << 26
+    static let compressedBit: UInt32 = 1 << 31
     private static let metaFlagsShift = UInt32(ItemView.metaFlagsShift)
     private static let metaFlagsMask = UInt32(MetaFlags.all.rawValue) << metaFlagsShift
     private static let lengthMask: UInt32 = 0xf_ffff
@@ -82,7 +84,14 @@ struct Record {
     @inline(__always)
     var isChunked: Bool { word & (Self.chunkedBit | Stub.bit) == Self.chunkedBit }
 
-    /// Of a stub, only `kind`, `byteCount`, `version` and `expiry` apply. It counts as neither chunked nor fetched.
+    @inline(__always)
+    var isCompressed: Bool { word & (Self.compressedBit | Stub.bit) == Self.compressedBit }
+
+    /// Whether `body` is the value. Not for stubs.
+    @inline(__always)
+    var isPlain: Bool { word & (Self.chunkedBit | Self.compressedBit) == 0 }
+
+    /// Of a stub, only `kind`, `byteCount`, `version` and `expiry` apply. It counts as neither chunked, compressed nor fetched.
     @inline(__always)
     var isStub: Bool { word & Stub.bit != 0 }
 
@@ -158,6 +167,25 @@ struct Record {
     @inline(__always)
     var body: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: bodyStart, count: bodyBytes) }
 
+    /// The body of an item, or the part of a value in a chunk.
+    var payload: UnsafeRawBufferPointer {
+        kind == .chunk ? UnsafeRawBufferPointer(start: raw + ChunkRecord.headerBytes, count: bodyBytes) : body
+    }
+
+    /// The length of an item's value, as clients see it.
+    @inline(__always)
+    var valueBytes: Int { isPlain ? bodyBytes : isChunked ? chunkedBytes : CompressedBlock(body).plainBytes }
+
+    /// What an item would take as one plain record.
+    @inline(__always)
+    var plainByteCount: Int { byteCount &- bodyBytes &+ valueBytes }
+
+    /// The block must not be longer than the payload.
+    func replacePayload(with block: CompressedBlock) {
+        UnsafeMutableRawBufferPointer(mutating: payload).copyMemory(from: block.bytes)
+        word = word & ~Self.lengthMask | UInt32(block.bytes.count) | Self.compressedBit
+    }
+
     /// What the record takes in its segment, in bytes.
     @inline(__always)
     var byteCount: Int {
@@ -216,6 +244,7 @@ struct Record {
         var word = UInt32(truncatingIfNeeded: bodyBytes) | kind &<< 20 | flagCode &<< 22 | Self.bits(draft.metaFlags)
         if draft.hasUnique { word |= Self.uniqueBit }
         if draft.isChunked { word |= Self.chunkedBit }
+        if draft.isCompressed { word |= Self.compressedBit }
         if draft.isFetched { word |= Self.fetchedBit }
         self.word = word
         accessWord = unixSeconds & Self.accessMask | UInt32(truncatingIfNeeded: draft.key.count) &<< 24
@@ -284,6 +313,7 @@ struct RecordDraft {
     var isTombstone = false
     /// The body is a table of chunks.
     var isChunked = false
+    var isCompressed = false
 
     @inline(__always)
     var hasUnique: Bool { !isTombstone && unique != version }

@@ -250,7 +250,7 @@ extension Shard {
         if old.value.count == 0 || old.value.count > countableBytesMax { return (.nonNumeric, .none) }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
         guard let before = old.value.withBytes({ DecimalNumber.parse($0) }) else { return (.nonNumeric, .none) }
-        // A number among so many blanks that it lies in chunks is written anew.
+        // A number among so many blanks that it is in chunks or compressed is written anew.
         let isWhole = old.value.whole != nil
         let number =
             if operation.kind == .increment {
@@ -293,7 +293,8 @@ extension Shard {
                 expiry: facts.expiry,
                 version: attempt.version,
                 unique: unique,
-                metaFlags: metaFlags
+                metaFlags: metaFlags,
+                isFetched: length == textBytes && old.isFetched
             )
             return write(content, over: items.locate(operation.hash, operation.key), now: attempt.now)
         }
@@ -321,7 +322,10 @@ extension Shard {
 
     private mutating func touch(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let returnsValue = operation.kind == .getAndTouch
-        guard let slot = attempt.itemSlot else { return (returnsValue ? .miss : .notFound, .none) }
+        guard let slot = attempt.itemSlot else {
+            noteMiss(operation.hash)
+            return (returnsValue ? .miss : .notFound, .none)
+        }
         let record = record(slot)
         noteRead(slot, record, operation.hash, attempt.now)
         let (before, unique, flags) = (record.version, record.unique, record.flags)
@@ -351,6 +355,7 @@ extension Shard {
     private mutating func tell(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let options = operation.parameters.options
         guard let slot = attempt.itemSlot else {
+            if !options.contains(.leavesNoTrace) { noteMiss(operation.hash) }
             return options.contains(.creates) ? createForReader(operation, attempt) : (.miss, .none)
         }
         let item = view(slot, operation.hash)

@@ -93,12 +93,18 @@ extension Shard {
         let record = items.record(slot.pointee)
         let (bytes, expiry) = (record.byteCount, record.expiry)
         let hasRoom = !record.isStub && makeRoom(bytes, pool: .main, expiry: expiry, now: now)
-        // Making room may have moved or evicted the item.
+        // Making room may have moved, compressed or evicted the item.
         guard let slot = locate(eviction) else { return .absent }
-        if Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
+        cleaner.age(slot, items.record(slot.pointee), hash: eviction.hash)
         let before = slot.pointee
         guard hasRoom, Slot.isInMemory(before),
-            let location = items.move(Slot.location(before), bytes: bytes, to: .main, expiry: expiry, now: now)
+            let location = items.move(
+                Slot.location(before),
+                bytes: items.record(before).byteCount,
+                to: .main,
+                expiry: expiry,
+                now: now
+            )
         else { return .kept }
         slot.pointee = Slot.moved(before, kind: .main, frequency: Slot.frequency(before), location: location)
         return .kept

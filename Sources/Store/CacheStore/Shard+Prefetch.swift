@@ -20,7 +20,7 @@ extension Shard {
         Prefetch.read(row)
         // Most rows lie on two lines.
         Prefetch.read(UnsafeRawPointer(row + 1) - 8)
-        if items.counters.evictions > 0 { cleaner.prefetchGhost(hash) }
+        if items.counters.evictions > 0 { Prefetch.read(cleaner.ghosts.table.line(hash)) }
     }
 
     /// Asks for the item of a hash; best some time after `prefetchIndex`.

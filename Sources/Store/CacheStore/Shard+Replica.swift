@@ -75,6 +75,8 @@ extension Shard {
         guard let slot = items.locate(item.hash, item.key), Slot.frequency(slot.pointee) < item.frequency else {
             return
         }
+        // The other node reports 1 for an item of its main pool that has 0.
+        if item.frequency == 1, Slot.isMain(slot.pointee) { return }
         let raise = min(item.frequency, Slot.frequencyMax) - Slot.frequency(slot.pointee)
         slot.pointee &+= UInt64(raise) &<< Slot.frequencyShift
     }
@@ -111,14 +113,15 @@ extension Shard {
 
     /// Counts a read that the primary of the item has told of. What has the same bits of hash is taken for the item,
     /// which is wrong once in some thousand times and does no harm. A missing item is recorded as an eviction of
-    /// `Eviction.unknownVersion`.
+    /// `Eviction.unknownVersion`, unless the hash is a `Ghosts.missHint`.
     public mutating func noteAccess(hash: UInt64) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
         let found = items.index.first(hash) { !Slot.isTombstone($0) }
         guard let slot = found else {
+            if Ghosts.isSampled(hash), cleaner.noteMiss(Ghosts.missHint(hash)) { return }
             _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
         }
-        if Slot.frequency(slot.pointee) < Slot.frequencyMax { slot.pointee &+= 1 &<< Slot.frequencyShift }
+        if Slot.frequency(slot.pointee) < Slot.frequencyMax { cleaner.raiseFrequency(slot) }
     }
 }

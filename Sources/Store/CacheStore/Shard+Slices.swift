@@ -101,6 +101,8 @@ extension Shard {
         releaseLimbo()
         tombstones.advance(limit: max(1, budget / 4), &items, now: now)
         items.rows.settleAll(now: now)
+        items.compressor.noteFlush(upTo: items.rows.highestFlush)
+        items.compressor.freeIdleDictionaries()
         sweep(now: now, budget: budget)
         sweepStubs(limit: budget, now: now)
         cleaner.advance(limit: budget, &items, now: now)

@@ -17,6 +17,8 @@ extension Shard {
         var isFetched = false
         /// Where a new item begins, unless its key is a ghost.
         var pool = Slot.Kind.small
+        /// It is compressed even if the shard has room.
+        var wasCompressed = false
 
         var valueBytes: Int { first.count &+ second.count }
 
@@ -57,12 +59,15 @@ extension Shard {
             items.unlink(stub, content.hash)
             old = nil
         }
-        guard bytes <= items.layout.recordBytesMax else { return writeChunks(content, over: old, now: now) }
+        let compresses = content.wasCompressed || cleaner.compresses(items)
+        guard bytes <= items.layout.recordBytesMax else {
+            return writeChunks(content, compresses: compresses, over: old, now: now)
+        }
         if let old, rewrite(old, draft, bytes, content.hash, now) {
             items.counters.totalItems &+= 1
             return true
         }
-        return place(draft, hash: content.hash, in: content.pool, over: old, now: now)
+        return place(draft, hash: content.hash, in: content.pool, compresses: compresses, over: old, now: now)
     }
 
     /// Overwrites an item where it lies, if the new one fits and dies as the old one does.
@@ -74,7 +79,7 @@ extension Shard {
         _ now: Now
     ) -> Bool {
         let record = items.record(slot.pointee)
-        guard record.kind == .item, !record.isChunked, (record.expiry == 0) == (draft.expiry == 0) else { return false }
+        guard record.kind == .item, record.isPlain, (record.expiry == 0) == (draft.expiry == 0) else { return false }
         let oldBytes = record.byteCount
         guard bytes <= oldBytes else { return false }
         record.write(draft, unixSeconds: now.unixSeconds)
@@ -93,25 +98,31 @@ extension Shard {
         _ draft: RecordDraft,
         hash: UInt64,
         in pool: Slot.Kind,
+        compresses: Bool,
         over old: SlotPointer?,
         now: Now
     ) -> Bool {
-        let bytes = draft.byteCount
-        var pool = pool
+        var (draft, bytes, pool) = (draft, draft.byteCount, pool)
         if let old, !Slot.isTombstone(old.pointee) {
             // An overwrite is no read: the item keeps its pool and its frequency.
             if Slot.isMain(old.pointee) { pool = .main }
-        } else if items.counters.evictions > 0, cleaner.takeGhost(hash) {
+        } else if items.counters.evictions > 0, cleaner.admits(hash, bytes: bytes, version: draft.version) {
             pool = .main
             items.counters.ghostHits &+= 1
         }
         if old == nil { makeRoomInIndex(hash, now: now) }
-        guard makeRoom(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
+        let growth = compresses && compression == .always ? Compressor.growthBytesMax : 0
+        guard makeRoom(bytes &+ growth, pool: pool, expiry: draft.expiry, now: now) else { return false }
         // What was there may have moved, or left, meanwhile.
         let slot = items.locate(hash, draft.key)
         if slot == nil, items.index.isFull(hash) { return false }
+        // Only now, because making room compresses too.
+        if compresses, let block = compress(0..<(draft.first.count + draft.second.count), of: draft, growth: growth) {
+            (draft.first, draft.second) = (block.bytes, UnsafeRawBufferPointer(start: nil, count: 0))
+            (draft.isCompressed, bytes) = (true, draft.byteCount)
+        }
         guard let location = items.append(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
-        items.segments.record(location).write(draft, unixSeconds: now.unixSeconds)
+        items.write(draft, at: location, unixSeconds: now.unixSeconds)
         items.counters.totalItems &+= 1
         guard let slot, Slot.isInMemory(slot.pointee) else {
             if let slot { items.unlink(slot, hash) }
@@ -125,10 +136,23 @@ extension Shard {
         return true
     }
 
+    /// Compresses a part of a value, which may grow by so many bytes; see `Compressor.compress`.
+    @inline(never)
+    private mutating func compress(_ part: Range<Int>, of draft: RecordDraft, growth: Int = 0) -> CompressedBlock? {
+        let isSplit = part.upperBound > draft.first.count
+        return withUnsafeTemporaryAllocation(byteCount: isSplit ? part.count : 0, alignment: 1) { joined in
+            if isSplit, let start = joined.baseAddress {
+                Self.copy(draft, from: part.lowerBound, count: part.count, to: start)
+            }
+            let plain = isSplit ? UnsafeRawBufferPointer(joined) : UnsafeRawBufferPointer(rebasing: draft.first[part])
+            return items.compress(plain, key: draft.key, version: draft.version, bytesMax: part.count + growth)
+        }
+    }
+
     // MARK: Large values
 
     /// Stores a value in chunks and a head. The old item leaves first: there need not be room for both.
-    private mutating func writeChunks(_ content: Content, over old: SlotPointer?, now: Now) -> Bool {
+    private mutating func writeChunks(_ content: Content, compresses: Bool, over old: SlotPointer?, now: Now) -> Bool {
         guard mayHold(valueBytes: content.valueBytes) else { return false }
         let chunkCount = items.layout.chunkCount(valueBytes: content.valueBytes)
         let tableBytes = Record.tableHeaderBytes + chunkCount * Record.tableEntryBytes
@@ -142,7 +166,9 @@ extension Shard {
                 hasReplaced = true
                 items.unlink(old, content.hash)
             }
-        } else if items.counters.evictions > 0, cleaner.takeGhost(content.hash) {
+        } else if items.counters.evictions > 0,
+            cleaner.admits(content.hash, bytes: content.draft.byteCount, version: content.version)
+        {
             wasMain = true
             items.counters.ghostHits &+= 1
         }
@@ -157,17 +183,25 @@ extension Shard {
         }
         return withUnsafeTemporaryAllocation(byteCount: tableBytes, alignment: 8) { table in
             table.storeBytes(of: UInt32(truncatingIfNeeded: content.valueBytes), as: UInt32.self)
-            var bytes = 0
+            var (bytes, draft) = (0, content.draft)
             for chunk in 0..<chunkCount {
                 let start = chunk * items.layout.chunkBytes
                 let count = min(items.layout.chunkBytes, content.valueBytes - start)
-                let chunkBytes = Record.round(ChunkRecord.headerBytes + count)
+                let block = compresses ? compress(start..<(start + count), of: draft) : nil
+                let partBytes = block?.bytes.count ?? count
+                let chunkBytes = Record.round(ChunkRecord.headerBytes + partBytes)
                 guard
                     let location = items.append(chunkBytes, pool: pool, expiry: content.expiry, now: now)
                 else { preconditionFailure("no room for chunk \(chunk) of \(chunkCount), though it was made") }
                 let record = ChunkRecord(items.segments.record(location).raw)
-                record.write(partBytes: count, index: chunk, hash: content.hash)
-                Self.copy(content, from: start, count: count, to: record.raw + ChunkRecord.headerBytes)
+                record.write(partBytes: partBytes, index: chunk, hash: content.hash)
+                if let block {
+                    Record(record.raw).replacePayload(with: block)
+                    items.compressor.count(Record(record.raw), sign: 1)
+                    draft.isCompressed = true
+                } else {
+                    Self.copy(draft, from: start, count: count, to: record.raw + ChunkRecord.headerBytes)
+                }
                 table.storeBytes(
                     of: location,
                     toByteOffset: Record.tableHeaderBytes + chunk * Record.tableEntryBytes,
@@ -175,7 +209,6 @@ extension Shard {
                 )
                 bytes += chunkBytes
             }
-            var draft = content.draft
             draft.first = UnsafeRawBufferPointer(table)
             draft.second = UnsafeRawBufferPointer(start: nil, count: 0)
             draft.isChunked = true
@@ -183,7 +216,7 @@ extension Shard {
             guard let location = items.append(head, pool: pool, expiry: content.expiry, now: now) else {
                 preconditionFailure("no room for the head of \(chunkCount) chunks, though it was made")
             }
-            items.segments.record(location).write(draft, unixSeconds: now.unixSeconds)
+            items.write(draft, at: location, unixSeconds: now.unixSeconds)
             // A tombstone of the key is still there, or another key with its hash has been demoted.
             if let slot = items.locate(content.hash, content.key) { items.unlink(slot, content.hash) }
             guard !items.index.isFull(content.hash) else {
@@ -197,7 +230,7 @@ extension Shard {
     }
 
     /// Copies a part of a value that is in two parts.
-    private static func copy(_ content: Content, from start: Int, count: Int, to target: UnsafeMutableRawPointer) {
+    private static func copy(_ content: RecordDraft, from start: Int, count: Int, to target: UnsafeMutableRawPointer) {
         let first = max(0, min(count, content.first.count - start))
         if first > 0, let base = content.first.baseAddress { memcpy(target, base + start, first) }
         if count > first, let base = content.second.baseAddress {
@@ -281,11 +314,12 @@ extension Shard {
                 unique: state.unique,
                 metaFlags: state.metaFlags,
                 isFetched: old.isFetched,
-                isChunked: old.isChunked
+                isChunked: old.isChunked,
+                isCompressed: old.isCompressed
             )
             let bytes = draft.byteCount
             guard let location = items.append(bytes, pool: pool, expiry: state.expiry, now: now) else { return nil }
-            items.segments.record(location).write(draft, unixSeconds: old.lastAccess)
+            items.write(draft, at: location, unixSeconds: old.lastAccess)
             items.resize(hash, key, to: bytes, from: old.byteCount)
             let before = slot.pointee
             slot.pointee = Slot.moved(before, kind: pool, frequency: Slot.frequency(before), location: location)

@@ -26,6 +26,7 @@ extension Shard {
         releaseLimbo()
         let row = row(slice)
         row.pointee.newest = max(row.pointee.newest, version)
+        items.compressor.noteFlush(of: tenant, version: version)
         let looked = Int(row.pointee.count) + Int(row.pointee.tombstones)
         if row.pointee.count == 0 { return looked }
         let walk = items.walk(slice)

@@ -16,7 +16,7 @@ public import ClusterCore
 // Items are appended to open segments as in a log, by the `OpenSegments` of their pool and expiry time (Segcache, Yang
 // and others, NSDI 2021): items that die at about the same time share a segment, which goes as a whole when its time
 // has come. Space comes back by cleaning one segment after the other, item by item, by S3-FIFO (Yang and others, "FIFO
-// queues are all you need for cache eviction", SOSP 2023): new items are in the small pool, a tenth of the memory; its
+// queues are all you need for cache eviction", SOSP 2023): new items are in the small pool, whose share adapts; its
 // oldest segment is cleaned by moving what was read to the main pool and dropping the rest, whose hashes are remembered
 // as ghosts; main's oldest is cleaned by moving what was read since, with one read less on its account. A read sets two
 // bits in the index and moves nothing. Segments that overwrites have made thin are compacted first.
@@ -28,7 +28,8 @@ public import ClusterCore
 // of their own, that carries the version, so that a replica elsewhere can be told. Expired and flushed items are dead at
 // once for every reader; their memory comes back when a writer, a cleaning or the sweep of `advance` meets them.
 //
-// With a disk tier, items are demoted to a `DiskLog` instead of being evicted.
+// With a disk tier, items are demoted to a `DiskLog` instead of being evicted. With a `Compressor`, a full shard
+// compresses values before it evicts any.
 //
 // Work is in steps: while little is free, each write cleans a few records. A store waits for a whole segment's cleaning
 // only where writes are so large that the steps fall behind. A large value may push out as many small items as it needs
@@ -78,7 +79,7 @@ public struct Shard: ~Copyable {
         items = ItemTable(slices: slices, pool: pool, image: image?.shards[number], hash: hash)
         cleaner = Cleaner(pool: pool, shard: number)
         tombstones = TombstoneLog(pool)
-        if items.segments.count > 0 { cleaner.borrowReserve(for: &items) }
+        if items.segments.count > 0 { cleaner.resume(&items) }
     }
 
     /// Makes a store of one shard.
@@ -104,6 +105,12 @@ public struct Shard: ~Copyable {
         set { cleaner.prefersCompaction = newValue }
     }
 
+    /// Release 0.4 cannot read a store with compressed items, so it must stay off below cluster version 4.
+    public var compression: CompressionMode {
+        get { items.compressor.mode }
+        set { items.compressor.mode = newValue }
+    }
+
     /// What the shard holds and has done.
     public var statistics: StoreStatistics {
         var statistics = items.counters
@@ -114,6 +121,8 @@ public struct Shard: ~Copyable {
         statistics.indexBytes = items.index.byteCount
         (statistics.diskItems, statistics.diskBytes) = (items.stubs.count, items.stubs.diskBytes)
         statistics.stubBytes = items.stubs.bytes
+        statistics.smallPoolBytes = items.segments.small.count * segmentBytes
+        statistics.compression = items.compressor.statistics
         statistics.deadBytes =
             (used - items.segments.index.count) * segmentBytes - items.itemBytes - items.tombstoneBytes
             - items.stubs.bytes
@@ -124,7 +133,10 @@ public struct Shard: ~Copyable {
 
     /// A plain read: expired, flushed and deleted items are misses, and so are those on disk. Counts as an access, frees nothing.
     public mutating func find(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> ItemView? {
-        guard let slot = items.locate(hash, key) else { return nil }
+        guard let slot = items.locate(hash, key) else {
+            noteMiss(hash)
+            return nil
+        }
         let record = items.record(slot.pointee)
         guard Slot.isInMemory(slot.pointee) else { return nil }
         guard !items.isDead(record, hash, now) else {
@@ -144,7 +156,10 @@ public struct Shard: ~Copyable {
         leavesNoTrace: Bool = false,
         now: Now
     ) -> ItemView? {
-        guard let slot = items.locate(hash, key) else { return nil }
+        guard let slot = items.locate(hash, key) else {
+            if !leavesNoTrace { noteMiss(hash) }
+            return nil
+        }
         let record = items.record(slot.pointee)
         guard Slot.isInMemory(slot.pointee) else { return nil }
         guard !items.isDead(record, hash, now) else {
@@ -184,8 +199,15 @@ public struct Shard: ~Copyable {
     @inline(__always)
     mutating func raiseFrequency(_ slot: SlotPointer, _ hash: UInt64) {
         guard Slot.frequency(slot.pointee) < Slot.frequencyMax else { return }
-        slot.pointee &+= 1 &<< Slot.frequencyShift
+        cleaner.raiseFrequency(slot)
         if !accesses.record(hash) { items.counters.accessesDropped &+= 1 }
+    }
+
+    /// Counts a read of a key that the shard does not have.
+    @inline(__always)
+    mutating func noteMiss(_ hash: UInt64) {
+        guard items.counters.evictions > 0, Ghosts.isSampled(hash), cleaner.noteMiss(hash) else { return }
+        if !accesses.record(Ghosts.missHint(hash)) { items.counters.accessesDropped &+= 1 }
     }
 
     /// Ends the life of views from the operation before.

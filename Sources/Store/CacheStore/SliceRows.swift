@@ -7,7 +7,7 @@ struct SliceRows {
     /// No delayed flush is due before this millisecond; later ones may have been cancelled.
     private var earliestFlush = UInt64.max
     /// The highest version that any slice was flushed to.
-    private var highestFlush: UInt64 = 0
+    private(set) var highestFlush: UInt64 = 0
     /// How many rows have `isSweepPending`.
     private(set) var sweepsPending = 0
     /// Where the sweep goes on: a slice by its index, and a cursor in it.

@@ -40,7 +40,7 @@ public struct StoreStatistics: Counts, Hashable {
     /// Reads that found an expired or flushed item whose memory was not taken back yet.
     public var expiredReads: UInt64 = 0
     public var flushedReads: UInt64 = 0
-    /// Stores of keys that had been evicted shortly before.
+    /// Stores that entered the main pool because their keys had been evicted shortly before.
     public var ghostHits: UInt64 = 0
     /// Tombstones that a cap dropped early, each raising the floor of its slice.
     public var floorRaises: UInt64 = 0
@@ -62,6 +62,9 @@ public struct StoreStatistics: Counts, Hashable {
     public var accessesDropped: UInt64 = 0
     /// Evictions that were not recorded for other nodes, because too many were waiting.
     public var evictionsUnreported: UInt64 = 0
+    /// Bytes of the segments in the small pool.
+    public var smallPoolBytes = 0
+    public var compression = CompressionStatistics()
 
     /// In milliseconds; the last stands for none.
     public static var evictedAgeBounds: SIMD8<UInt64> {

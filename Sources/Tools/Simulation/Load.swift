@@ -45,6 +45,8 @@ package struct Load: Hashable, Sendable {
     package var outcomesMax: Int?
     /// Clients belong to a tenant, and another one has keys of the same names.
     package var hasTenants = false
+    /// Each start and each reload of a node draws its compression anew.
+    package var hasCompression = false
     /// What a machine has sent and the network lost is not sent again once its power is gone.
     package var diesWithPower = false
     /// Nil: cache-aside is off, and no application uses it.

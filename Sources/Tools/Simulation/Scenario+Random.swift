@@ -133,6 +133,7 @@ extension Scenario {
         if scenario.load.aside != nil { operations.switchCacheAside(in: &scenario.steps) }
         if !isPlain { TierDraw.apply(to: &scenario, seed: seed, nodes: nodes) }
         if !isPlain { scenario.drawStrangers(seed: seed, members: machineFaults.members) }
+        if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
         return scenario
     }
 

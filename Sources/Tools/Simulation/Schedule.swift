@@ -15,7 +15,7 @@ package struct Schedule: Sendable {
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
-        case diskDelay, diskBandwidth, diskMixed, racers, partition, reads, seed, takesOvertaken
+        case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
     }
 
     package var scenario: Scenario
@@ -84,6 +84,7 @@ package struct Schedule: Sendable {
         if let timeout = load.writeTimeoutMilliseconds { options.append("writeTimeout=\(timeout)") }
         if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
+        if load.hasCompression { options.append("compression=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
         options += load.aside?.options ?? []
         options += load.disk?.options ?? []
@@ -164,6 +165,7 @@ package struct Schedule: Sendable {
         case .writeTimeout: scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
         case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
         case .tenants: scenario.load.hasTenants = try flag()
+        case .compression: scenario.load.hasCompression = try flag()
         case .diesWithPower: scenario.load.diesWithPower = try flag()
         case .aside:
             guard let style = AsideLoad.Style(rawValue: String(parts[1])) else {

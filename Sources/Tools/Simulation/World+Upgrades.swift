@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterControl
 package import ClusterCore
 import Membership
@@ -66,6 +67,10 @@ extension World {
         if let delay = options.finalizeDelayMilliseconds { settings.finalizeDelayMilliseconds = delay }
         settings.replicas = node.replicas
         settings.savesOnStop = node.savesOnStop
+        if options.load.hasCompression {
+            let modes: [CompressionMode] = [.always, .whenFull, .always, .off]
+            settings.compression = modes[Int((KeyHash.mix(time) &+ UInt64(node.index)) % UInt64(modes.count))]
+        }
         settings.partition = node.partition
         settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         if let applications, applications.isOn {

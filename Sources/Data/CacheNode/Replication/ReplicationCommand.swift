@@ -1,3 +1,4 @@
+package import CacheStore
 package import ClusterCore
 package import PeerProtocol
 package import SliceTable
@@ -41,6 +42,7 @@ package enum ReplicationCommand: Sendable {
     case ring(Topology)
     case version(ClusterVersion)
     case itemRules(ItemRules)
+    case compression(CompressionMode)
     /// Whether this node's cluster time is well ahead of the others'.
     case clockAhead(Bool)
     /// Entries of the log were applied. `slices` are those that changed, in order; nil stands for all.

@@ -99,6 +99,7 @@ package struct ReplicationPlane: ~Copyable {
             }
         case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
+        case .compression(let mode): shards.withEach { $0.store.compression = mode }
         case .clockAhead(let isAhead): shards.withEach { $0.noteClock(isAhead: isAhead) }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }

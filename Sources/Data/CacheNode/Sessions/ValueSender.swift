@@ -26,7 +26,7 @@ package protocol ValueSender: AnyObject {
 }
 
 extension ValueSender {
-    /// Answers a read with a hit. Returns false, and does nothing, if the reply has no value or the output is not empty.
+    /// Answers a read with a hit. Returns false, and does nothing, if the reply has no plain value or the output is not empty.
     ///
     /// The reply must be due next. The shard of a value in the store must be locked.
     func answer(
@@ -36,7 +36,9 @@ extension ValueSender {
         _ session: ClientSession
     ) -> Bool {
         let storage = session.storage
-        guard storage.pointee.replies.output.isEmpty, format.showsValue(of: reply) else { return false }
+        guard storage.pointee.replies.output.isEmpty, format.showsValue(of: reply), !reply.value.isCompressed else {
+            return false
+        }
         var shown = reply
         shown.value = ItemValue(elsewhere: reply.value.count)
         format.write(key, shown, timedOut: false, to: &storage.pointee.replies.output.buffer)

@@ -52,7 +52,7 @@ extension Shard {
         guard let slot = liveStub(hash, now) else { return }
         items.counters.diskHits &+= 1
         raiseFrequency(slot, hash)
-        guard cleaner.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
+        guard cleaner.ghosts.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
             items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none
         else { return }
         promote(record, isRead: true, now: now)

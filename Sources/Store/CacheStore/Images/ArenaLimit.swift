@@ -12,7 +12,7 @@ struct ArenaLimit {
     /// Whether a record of another store is certain to fit.
     mutating func admits(_ record: Record, to store: borrowing StoreBuilder) -> Bool {
         let layout = store.pool.layout
-        let recordBytes = record.isChunked ? record.chunkedBytes : record.byteCount
+        let recordBytes = record.isStub ? record.byteCount : record.plainByteCount
         let isChunked = record.isChunked || recordBytes > layout.recordBytesMax
         let blocks = Self.recordBlocksMax + (isChunked ? layout.segmentCount(valueBytes: recordBytes) - 1 : 0)
         if blocksLeft < blocks { blocksLeft = bytes / layout.segmentBytes - store.usedBlockCount }

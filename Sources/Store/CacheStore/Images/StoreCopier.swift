@@ -125,10 +125,10 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             } else if record.isStub {
                 let (stub, shard) = (Stub(record).fields, store.shard(of: Stub(record).hash))
                 if !shard.pointee.items.isDead(record, stub.hash, now) { shard.pointee.insert(stub, now: now) }
-            } else if record.isChunked {
-                let value = UnsafeMutableRawBufferPointer.allocate(byteCount: record.chunkedBytes, alignment: 8)
+            } else if !record.isPlain {
+                let value = UnsafeMutableRawBufferPointer.allocate(byteCount: record.valueBytes, alignment: 8)
                 defer { value.deallocate() }
-                try readChunks(of: record, shard, into: value)
+                try readValue(of: record, shard, into: value)
                 insert(record, value: UnsafeRawBufferPointer(value), isMain: row.role == .main, now)
             } else {
                 insert(record, value: record.body, isMain: row.role == .main, now)
@@ -143,11 +143,13 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
         TombstoneLog.raiseFloor(of: hash, to: record.version, &store.shard(of: hash).pointee.items)
     }
 
-    private mutating func readChunks(
+    /// Reads a value that is in chunks or compressed. The new shards compress it with dictionaries of their own.
+    private mutating func readValue(
         of head: Record,
         _ shard: Int,
         into value: UnsafeMutableRawBufferPointer
     ) throws(MalformedBytes) {
+        guard head.isChunked else { return try decompress(head.body, shard, into: value) }
         let layout = old.layout
         for chunk in 0..<head.chunkCount {
             let location = Int(head.chunkLocation(chunk)) * Record.unitBytes
@@ -155,9 +157,40 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             guard number < rows[shard].count, rows[shard][number].holdsItems else { throw MalformedBytes() }
             let part = value.dropFirst(chunk * layout.chunkBytes).prefix(layout.chunkBytes)
             let start = layout.offset(of: Int(rows[shard][number].block)) + offset
-            try arena.read(at: start + ChunkRecord.headerBytes, into: .init(rebasing: part))
-            noteRead(bytes: Record.round(ChunkRecord.headerBytes + part.count), of: number, shard)
+            let bytes = try readChunk(at: start, shard, mayBeCompressed: head.isCompressed, into: .init(rebasing: part))
+            noteRead(bytes: Record.round(ChunkRecord.headerBytes + bytes), of: number, shard)
         }
+    }
+
+    /// Returns the bytes that the part has in the chunk.
+    private func readChunk(
+        at start: Int,
+        _ shard: Int,
+        mayBeCompressed: Bool,
+        into part: UnsafeMutableRawBufferPointer
+    ) throws(MalformedBytes) -> Int {
+        if mayBeCompressed {
+            let chunk = Record(.allocate(byteCount: ChunkRecord.headerBytes + part.count, alignment: 8))
+            defer { chunk.raw.deallocate() }
+            try arena.read(at: start, into: .init(start: chunk.raw, count: ChunkRecord.headerBytes))
+            guard chunk.kind == .chunk, chunk.bodyBytes <= part.count else { throw MalformedBytes() }
+            if chunk.isCompressed {
+                try arena.read(at: start + ChunkRecord.headerBytes, into: .init(mutating: chunk.payload))
+                try decompress(chunk.payload, shard, into: part)
+                return chunk.bodyBytes
+            }
+        }
+        try arena.read(at: start + ChunkRecord.headerBytes, into: part)
+        return part.count
+    }
+
+    private func decompress(
+        _ block: UnsafeRawBufferPointer,
+        _ shard: Int,
+        into plain: UnsafeMutableRawBufferPointer
+    ) throws(MalformedBytes) {
+        guard let compression = old.shards[shard].compression else { throw MalformedBytes() }
+        try compression.decompress(CompressedBlock(block), into: plain)
     }
 
     /// The old arena shrinks while the new one grows.
@@ -197,7 +230,8 @@ extension Shard {
             unique: record.unique,
             metaFlags: record.metaFlags,
             isFetched: record.isFetched,
-            pool: pool
+            pool: pool,
+            wasCompressed: record.isCompressed
         )
         guard write(content, over: nil, now: now), let slot = items.locate(hash, record.key) else { return }
         items.record(slot.pointee).noteAccess(record.lastAccess, isRead: false)

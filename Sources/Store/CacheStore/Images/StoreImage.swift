@@ -45,6 +45,7 @@ public struct ShardImage: Sendable {
     var pages: [Page]
     var shares: [UInt32: TenantShare]
     var stubs = StubCounts()
+    var compression: CompressionImage?
 
     static func readShares(_ reader: inout ByteReader) throws(MalformedBytes) -> [UInt32: TenantShare] {
         var shares: [UInt32: TenantShare] = [:]
@@ -108,11 +109,15 @@ public struct StoreImage: Sendable {
         var shards: [ShardImage] = []
         for _ in 0..<layout.shardCount {
             var fields = ByteReader(try reader.block())
+            // An empty block in place of the slices announces compression.
+            let first = try fields.block()
+            let compression = first.isEmpty ? try CompressionImage(fields.block()) : nil
             var shard = ShardImage(
-                slices: try Array(bytes: fields.block()),
+                slices: try Array(bytes: first.isEmpty ? fields.block() : first),
                 segments: [],
                 pages: try Array(bytes: fields.block()),
-                shares: try ShardImage.readShares(&fields)
+                shares: try ShardImage.readShares(&fields),
+                compression: compression
             )
             var segments = ByteReader(try fields.block())
             while segments.remaining > 0 { shard.segments.append(try SegmentImage(&segments)) }
@@ -131,6 +136,10 @@ public struct StoreImage: Sendable {
         for number in [memoryBytes, capacity] { buffer.appendInteger(number) }
         for (number, shard) in shards.enumerated() {
             buffer.appendBlock { buffer in
+                if let compression = shard.compression {
+                    buffer.appendBlock { _ in }
+                    buffer.appendBlock { compression.append(to: &$0) }
+                }
                 buffer.appendBlock { buffer in shard.slices.withUnsafeBytes { buffer.append($0) } }
                 buffer.appendBlock { buffer in shard.pages.withUnsafeBytes { buffer.append($0) } }
                 buffer.appendInteger(shard.shares.count)

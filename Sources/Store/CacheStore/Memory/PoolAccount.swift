@@ -10,7 +10,7 @@ struct PoolAccount {
     private let batch: Int
     /// The most pressing need that the pool has refused since the last report.
     private var refused: SegmentPool.Need?
-    private var isPoolScarce = false
+    private(set) var isPoolScarce = false
     /// Nil if the shard got its last segment without scarce blocks and without evicting.
     private var demand: MemoryReport.Demand?
 

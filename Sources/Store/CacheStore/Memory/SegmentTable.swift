@@ -327,7 +327,27 @@ struct SegmentTable {
         }
     }
 
+    /// Visits up to `count` live records at the start of a segment, while `body` returns true. It may shrink them.
+    func visitFirst(_ count: Int, of segment: UInt32, _ body: (Record, _ location: UInt64) -> Bool) {
+        var (offset, left) = (0, count)
+        while left > 0, offset < Int(rows[Int(segment)].used) {
+            let location = location(segment: segment, offset: offset)
+            let record = record(location)
+            offset += record.byteCount
+            if record.kind != .filler { left = body(record, location) ? left - 1 : 0 }
+        }
+    }
+
     // MARK: Candidates for cleaning
+
+    /// The milliseconds since the oldest segment of each pool was opened; nil for an empty pool.
+    func ages(_ now: Now) -> (small: UInt64?, main: UInt64?) {
+        func age(_ list: SegmentList) -> UInt64? {
+            guard list.count > 0 else { return nil }
+            return now.unixMilliseconds - min(now.unixMilliseconds, rows[Int(list.oldest)].openedAt)
+        }
+        return (age(small), age(main))
+    }
 
     @inline(__always)
     func mayHaveExpired(_ now: Now) -> Bool { now.unixSeconds >= earliestExpiry }

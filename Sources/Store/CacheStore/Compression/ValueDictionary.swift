@@ -1,0 +1,102 @@
+import CLZ4
+
+/// Samples of one tenant's values, for LZ4 to refer to, and how well that works.
+///
+/// LZ4 counts distances from a dictionary's end. So this one fills from its end to its start, and is in use meanwhile:
+/// a further sample changes nothing that an earlier block refers to.
+final class ValueDictionary {
+    /// LZ4 reaches no further back.
+    static let bytesMax = 64 << 10
+    static var streamBytes: Int { Int(LZ4_sizeofState()) }
+    /// One sample takes at most one part in this many.
+    private static let sampleShare = 16
+    /// The first half takes every value, and the second one in this many.
+    private static let sampleInterval = 8
+    /// After so many failures in a row, only one in this many values of about that size is tried.
+    private static let failuresMax = 32
+    /// The savings are judged after so many attempts. They are poor below this percentage, or 3/4 of the best.
+    private static let windowAttempts = 4096
+    private static let poorPercent = 25
+
+    let tenant: UInt32
+    /// The live records that name it.
+    var references: Int
+    /// It compresses nothing more.
+    var isRetired: Bool
+    /// The lowest version among the items that were sampled.
+    private(set) var oldestVersion: UInt64
+    /// The values no longer resemble the samples.
+    private(set) var isOutdated = false
+    private let buffer: UnsafeMutableRawBufferPointer
+    private var freeBytes: Int
+    /// LZ4's state with the samples loaded. Copying it is much faster than loading them.
+    private let stream = UnsafeMutableRawPointer.allocate(byteCount: streamBytes, alignment: 64)
+    private var offers = 0
+    /// By the bit length of the values' size.
+    private var failures = [Int](repeating: 0, count: Int.bitWidth + 1)
+    private var window = (attempts: 0, plainBytes: 0, savedBytes: 0)
+    private var bestPercent = 0
+
+    init(_ image: CompressionImage.Entry) {
+        (tenant, references, isRetired) = (image.tenant, image.references, image.isRetired)
+        (oldestVersion, freeBytes) = (image.oldestVersion, image.capacity - image.samples.count)
+        buffer = .allocate(byteCount: image.capacity, alignment: 64)
+        buffer.initializeMemory(as: UInt8.self, repeating: 0)
+        UnsafeMutableRawBufferPointer(rebasing: buffer[freeBytes...]).copyBytes(from: image.samples)
+        load()
+    }
+
+    deinit {
+        buffer.deallocate()
+        stream.deallocate()
+    }
+
+    /// What decompression needs. It never moves.
+    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(buffer) }
+
+    var image: CompressionImage.Entry {
+        CompressionImage.Entry(
+            tenant: tenant,
+            capacity: buffer.count,
+            references: references,
+            isRetired: isRetired,
+            oldestVersion: oldestVersion,
+            samples: Array(UnsafeRawBufferPointer(rebasing: buffer[freeBytes...]))
+        )
+    }
+
+    func copyStream(to target: UnsafeMutableRawPointer) { target.copyMemory(from: stream, byteCount: Self.streamBytes) }
+
+    /// Takes the start of a value as a sample, if one is due.
+    func offer(_ value: UnsafeRawBufferPointer, version: UInt64) {
+        offers += 1
+        guard freeBytes > 0, freeBytes > buffer.count / 2 || offers.isMultiple(of: Self.sampleInterval) else { return }
+        let sample = UnsafeRawBufferPointer(rebasing: value.prefix(min(freeBytes, buffer.count / Self.sampleShare)))
+        freeBytes -= sample.count
+        UnsafeMutableRawBufferPointer(rebasing: buffer[freeBytes...]).copyMemory(from: sample)
+        oldestVersion = min(oldestVersion, version)
+        load()
+    }
+
+    /// Whether a value is left alone, because those of its size have not shrunk.
+    func skips(plainBytes: Int) -> Bool {
+        let size = plainBytes.leadingZeroBitCount
+        guard failures[size] > Self.failuresMax, !failures[size].isMultiple(of: Self.failuresMax) else { return false }
+        failures[size] += 1
+        return true
+    }
+
+    func noteAttempt(plainBytes: Int, savedBytes: Int) {
+        let size = plainBytes.leadingZeroBitCount
+        failures[size] = savedBytes > 0 ? 0 : failures[size] + 1
+        window = (window.attempts + 1, window.plainBytes + plainBytes, window.savedBytes + savedBytes)
+        guard window.attempts == Self.windowAttempts else { return }
+        let percent = 100 * window.savedBytes / window.plainBytes
+        isOutdated = freeBytes == 0 && percent < max(Self.poorPercent, bestPercent * 3 / 4)
+        (bestPercent, window) = (max(bestPercent, percent), (0, 0, 0))
+    }
+
+    private func load() {
+        clz4_load_dictionary(stream, buffer.baseAddress?.advanced(by: freeBytes), Int32(buffer.count - freeBytes))
+    }
+}

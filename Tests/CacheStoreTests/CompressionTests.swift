@@ -1,0 +1,150 @@
+import ClusterCore
+import Testing
+
+@testable import CacheStore
+
+/// JSON of a catalogue: the same fields with varied content.
+enum Catalogue {
+    private static let text: [UInt8] = {
+        var random = Xoshiro256(seed: 1)
+        func word() -> String { String(UInt32.random(in: 99 ... .max, using: &random), radix: 36) }
+        let fields = (0..<24).map { _ in "\(word())_\(word())" }
+        return Array((0..<40_000).map { "\"\(fields[$0 % fields.count])\": \"\(word())\", " }.joined().utf8)
+    }()
+
+    static func value(_ number: Int, bytes: Int = 700) -> [UInt8] {
+        let start = Int(KeyHash.mix(UInt64(number)) % UInt64(text.count - bytes))
+        return Array(text[start..<(start + bytes)])
+    }
+}
+
+@Suite struct CompressionTests {
+    private static let configuration = StoreConfiguration(memoryBytes: 8 << 20)
+    private static let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) >> 13 }
+
+    /// Its keys are in the slices 0 and 1.
+    private func store(_ mode: CompressionMode) -> TestStore {
+        let store = TestStore(Self.configuration, shards: 1, hash: Self.hash)
+        store.shards[0].compression = mode
+        return store
+    }
+
+    private func key(_ number: Int, _ tenant: UInt32) -> [UInt8] {
+        (tenant == 0 ? [] : StoredKey.prefix(of: tenant)) + Array("k\(number)".utf8)
+    }
+
+    private func write(
+        _ numbers: Range<Int>,
+        to store: TestStore,
+        tenant: UInt32 = 0,
+        value: (Int) -> [UInt8] = { Catalogue.value($0) }
+    ) {
+        for number in numbers {
+            let (key, version) = (key(number, tenant), store.nextVersion())
+            let entry = Entry(key: key, value: value(number), version: version, unique: version)
+            _ = put(entry, into: &store.shards[0], hash: key.withUnsafeBytes(Self.hash), now: store.now)
+        }
+    }
+
+    private func intact(_ numbers: Range<Int>, in store: TestStore, tenant: UInt32 = 0, bytes: Int = 700) -> Int {
+        numbers.count { number in
+            let key = key(number, tenant)
+            let found = peek(key, in: store.shards[0], hash: key.withUnsafeBytes(Self.hash), now: store.now)
+            return found?.value == Catalogue.value(number, bytes: bytes)
+        }
+    }
+
+    private func noise(_ number: Int, mask: UInt64 = .max) -> [UInt8] {
+        var random = Xoshiro256(seed: UInt64(number))
+        return (0..<88).map { _ in random.next() & mask }.withUnsafeBytes { Array($0) }
+    }
+
+    @Test(arguments: [700, 30_000])
+    func `a store compresses only when it is full, and before it evicts`(bytes: Int) throws {
+        let (store, plainCount) = (store(.whenFull), 7_000_000 / (bytes + 40))
+        write(0..<(plainCount * 3 / 4), to: store) { Catalogue.value($0, bytes: bytes) }
+        #expect(store.statistics.compression.items == 0 && store.statistics.compression.dictionaries == 0)
+        let all = 0..<(plainCount * 3 / 2)
+        write(all.dropFirst(plainCount * 3 / 4), to: store) { Catalogue.value($0, bytes: bytes) }
+        #expect(intact(all, in: store, bytes: bytes) == all.count && store.faults() == [])
+        // The next processes have compression off. The first continues in place, and the second copies.
+        let same = try store.restarted(Self.configuration, shards: 1)
+        #expect(intact(all, in: same, bytes: bytes) == all.count && same.faults() == [])
+        let copy = try same.restarted(StoreConfiguration(memoryBytes: 128 << 20), shards: 1)
+        #expect(copy.memory !== same.memory && copy.statistics.bytes < 7_500_000)
+        #expect(intact(all, in: copy, bytes: bytes) == all.count && copy.faults() == [])
+    }
+
+    @Test func `a full store stops evicting when compression is turned on`() {
+        let store = store(.off)
+        write(0..<12_000, to: store)
+        #expect(store.image.shards[0].compression == nil, "release 0.4 could not read the image")
+        let before = store.statistics
+        store.shards[0].compression = .whenFull
+        write(12_000..<16_000, to: store)
+        #expect(before.evictions > 0 && store.statistics.evictions < before.evictions + 50)
+        store.shards[0].compression = .off
+        write(16_000..<30_000, to: store)
+        store.tick()
+        #expect(store.statistics.compression.items == 0 && store.statistics.compression.dictionaries == 0)
+    }
+
+    /// With the mask the bytes are like Base64, which does not look random.
+    @Test(arguments: [.max, 0x3f3f_3f3f_3f3f_3f3f] as [UInt64])
+    func `values that do not shrink are soon left alone`(mask: UInt64) {
+        let store = store(.whenFull)
+        write(0..<20_000, to: store) { noise($0, mask: mask) }
+        #expect(store.statistics.compression.notSmaller * 20 < store.statistics.compression.skipped)
+        write(20_000..<50_000, to: store)
+        #expect(store.statistics.items > 14_000, "other values are compressed again")
+    }
+
+    @Test func `a flushed dictionary keeps its id until its last record has gone`() {
+        let store = store(.always)
+        write(0..<500, to: store)
+        store.shards[0].flush(slice: 0, version: store.nextVersion())
+        for _ in 0..<100 { store.tick() }
+        let left = store.statistics.items
+        write(500..<1000, to: store)
+        #expect(store.statistics.compression.dictionaries == 2 && left > 200)
+        #expect(intact(0..<1000, in: store) == left + 500 && store.faults() == [])
+        for slice in 0..<2 { store.shards[0].flush(slice: slice, version: store.nextVersion()) }
+        for _ in 0..<100 { store.tick() }
+        #expect(store.statistics.compression.dictionaries == 0 && store.statistics.compression.savedBytes == 0)
+    }
+
+    @Test func `tenants share no dictionary, and beyond the limit their values stay plain`() {
+        let store = store(.whenFull)
+        write(0..<10_000, to: store) { noise($0) }
+        let limit = UInt32(store.statistics.compression.dictionariesMax)
+        for tenant in 1...limit { write(0..<100, to: store, tenant: tenant) }
+        let before = store.statistics.compression
+        write(0..<100, to: store, tenant: 99)
+        #expect(before.dictionaries == limit && store.statistics.compression.items == before.items)
+        #expect(store.statistics.compression.withoutDictionary == 100)
+        for slice in 0..<2 { store.shards[0].flush(slice: slice, tenant: 1, version: store.nextVersion()) }
+        #expect(store.statistics.compression.dictionaries == limit - 1)
+        write(100..<200, to: store, tenant: 99)
+        #expect(store.statistics.compression.dictionaries == limit && store.faults() == [])
+        #expect(intact(0..<200, in: store, tenant: 99) == 200 && intact(0..<100, in: store, tenant: 2) == 100)
+    }
+
+    @Test func `the disk gets plain values`() {
+        let tier = TieredStore(regions: 64)
+        tier.store.shards[0].compression = .always
+        tier.fill(0..<200)
+        #expect(tier.store.statistics.compression.items == 200)
+        tier.demoteAll()
+        #expect(tier.intact(0..<200).count == 200 && tier.store.statistics.diskBytes > 200 * 900)
+        #expect(tier.store.faults() == [])
+    }
+
+    @Test func `the estimate is close to what the store achieves`() {
+        let store = store(.always)
+        write(0..<4000, to: store)
+        let achieved = 700 - store.statistics.compression.savedBytes / 4000
+        let estimates = CompressionEstimate.storedBytes(of: (0..<300).map { Catalogue.value($0) } + [noise(1), []])
+        #expect(abs(estimates.prefix(300).reduce(0, +) / 300 - achieved) * 10 < achieved)
+        #expect(estimates.suffix(2) == [704, 0])
+    }
+}

@@ -1,0 +1,194 @@
+import ClusterCore
+import Testing
+
+@testable import CacheStore
+
+/// A primary and its replica, which exchange writes, access hints and evictions as nodes do. A miniature sees the same requests.
+private final class Pair {
+    /// About so many items of the usual size fit.
+    static let capacity = 6800
+    private static let configuration = StoreConfiguration(memoryBytes: 8 << 20)
+
+    private var primary = TestStore(Pair.configuration, shards: 1)
+    private var replica = TestStore(Pair.configuration, shards: 1)
+    private var miniature = MiniatureCache(capacityBytes: Pair.capacity * 1036, itemsMax: .max)
+    private(set) var miniatureMisses = 0
+    private var next = 1_000_000
+
+    init() { failOver() }
+
+    func failOver() {
+        swap(&primary, &replica)
+        for store in [primary, replica] {
+            (store.shards[0].recordsAccesses, store.shards[0].recordsEvictions) = (true, true)
+        }
+    }
+
+    func restart() throws {
+        (replica, primary) = (
+            try primary.restarted(Self.configuration, shards: 1), try replica.restarted(Self.configuration, shards: 1)
+        )
+        failOver()
+    }
+
+    func set(_ number: Int, bytes: Int = 1000) {
+        let (hash, value) = (TestStore.hash(number, in: [1]), [UInt8](repeating: 1, count: bytes))
+        miniature.set(hash, bytes: bytes + 36, expiry: 0, unixSeconds: 1)
+        for store in [primary, replica] {
+            store.time += 1
+            store.set(hash, value)
+        }
+        primary.shards[0].takeAccesses { for hash in $0 { replica.shards[0].noteAccess(hash: hash) } }
+        for (from, to) in [(replica, primary), (primary, replica)] {
+            for eviction in from.shards[0].takeEvictions() {
+                _ = to.shards[0].evict(eviction, keepsRead: to === primary, isRecorded: false, now: to.now)
+            }
+        }
+    }
+
+    @discardableResult
+    func get(_ number: Int) -> Bool {
+        let hash = TestStore.hash(number, in: [1])
+        if !miniature.get(hash, unixSeconds: 1) { miniatureMisses += 1 }
+        return withUnsafeBytes(of: hash) { primary.shards[0].find(hash: hash, key: $0, now: primary.now) != nil }
+    }
+
+    /// Writes new keys, and reads each so many times at once.
+    @discardableResult
+    func write(_ count: Int, bytes: Int = 1000, reads: Int = 0, looksFirst: Bool = false) -> Range<Int> {
+        next += count
+        for number in (next - count)..<next {
+            if looksFirst { get(number) }
+            set(number, bytes: bytes)
+            for _ in 0..<reads { get(number) }
+        }
+        return (next - count)..<next
+    }
+
+    func misses(_ numbers: Range<Int>) -> Int { numbers.count { !get($0) } }
+
+    /// Reads one of 131,072 keys of about Zipf's popularity, and refills it. Returns whether it has missed.
+    @discardableResult
+    func lookAside(_ random: inout Xoshiro256, bytes: (Int) -> Int = { _ in 1000 }) -> Bool {
+        let low = 1 << Int.random(in: 0..<17, using: &random)
+        let number = Int.random(in: low..<(2 * low), using: &random)
+        if get(number) { return false }
+        set(number, bytes: bytes(number))
+        return true
+    }
+
+    var smallPercent: Int { primary.statistics.smallPoolBytes * 100 / (Self.capacity * 1036) }
+}
+
+@Suite struct EvictionTests {
+    private let full = Pair.capacity
+
+    @Test(arguments: [30, 60], [false, true])
+    func `new items live until their first read while the old ones are idle`(percent: Int, looksFirst: Bool) throws {
+        let (pair, delay) = (Pair(), full * percent / 100)
+        pair.write(2 * full, reads: 1)
+        pair.write(delay, looksFirst: looksFirst)
+        var lost = 0
+        for step in 0..<(2 * full) {
+            if step == full / 2 { pair.failOver() }
+            if step == full { try pair.restart() }
+            if !pair.get(pair.write(1, looksFirst: looksFirst).lowerBound - delay) { lost += 1 }
+        }
+        #expect(lost * 50 < 2 * full)
+    }
+
+    @Test(arguments: [1, 3])
+    func `a batch of a third of the memory is there when it is complete`(oldReads: Int) {
+        let pair = Pair()
+        pair.write(full * 3 / 2, reads: oldReads)
+        let lost = (0..<5).map { _ in pair.misses(pair.write(full / 3)) }
+        #expect(lost.reduce(0, +) * 10 < 5 * full / 3, "\(lost)")
+    }
+
+    @Test(arguments: [0, 1])
+    func `sessions outlive a whole memory of large pages`(pageReads: Int) {
+        let pair = Pair()
+        pair.write(full / 10, bytes: 20_000, reads: 1)
+        let sessions = pair.write(100, bytes: 200, looksFirst: true)
+        pair.write(full / 20, bytes: 20_000, reads: pageReads)
+        #expect(pair.misses(sessions) == 0)
+    }
+
+    @Test func `both nodes learn from lost tokens beside a busy main pool`() {
+        var (random, lost) = (Xoshiro256(seed: 1), 0)
+        let pair = Pair()
+        for _ in 0..<(10 * full) { pair.lookAside(&random) }
+        #expect(pair.smallPercent < 15, "refills need no larger small pool")
+        pair.write(600)
+        for step in 0..<10_000 {
+            if step == 8000 { pair.failOver() }
+            for _ in 0..<10 { pair.lookAside(&random) }
+            if !pair.get(pair.write(1).lowerBound - 600), step >= 6000 { lost += 1 }
+        }
+        #expect(lost < 200)
+    }
+
+    @Test(arguments: [30, 70], [false, true])
+    func `hot items survive a scan of writes, also with an enlarged small pool`(percent: Int, isEnlarged: Bool) {
+        let pair = Pair()
+        if isEnlarged { pair.write(2 * full, reads: 1) }
+        let hot = pair.write(full * percent / 100, reads: 3)
+        pair.write(4 * full)
+        #expect(pair.misses(hot) * 100 < hot.count)
+    }
+
+    @Test func `a miniature misses as often as the store`() {
+        var random = Xoshiro256(seed: 2)
+        let pair = Pair()
+        let misses = (0..<100_000).count { _ in pair.lookAside(&random) { 100 << Int(KeyHash.mix(UInt64($0)) % 6) } }
+        #expect(abs(misses - pair.miniatureMisses) < 2000, "\(misses) and \(pair.miniatureMisses)")
+    }
+
+    @Test func `a miniature forgets what expires or is deleted, and keeps its limits`() {
+        var cache = MiniatureCache(capacityBytes: 100_000, itemsMax: 500)
+        for hash in 0..<400 as Range<UInt64> { cache.set(hash, bytes: 200, expiry: 10, unixSeconds: 1) }
+        cache.touch(0, expiry: 0)
+        cache.touch(1, expiry: 0)
+        cache.delete(1)
+        for hash in 400..<800 as Range<UInt64> { cache.set(hash, bytes: 200, expiry: 0, unixSeconds: 10) }
+        let hits = (0..<400 as Range<UInt64>).filter { cache.get($0, unixSeconds: 10) }
+        #expect(hits == [0] && cache.evictions == 0)
+        for hash in 800..<2000 as Range<UInt64> { cache.set(hash, bytes: 100, expiry: 0, unixSeconds: 10) }
+        #expect(cache.itemCount == 500)
+        cache.flush()
+        #expect(cache.usedBytes == 0)
+    }
+
+    @Test func `large items pay more for a pass, and their ghosts admit fewer`() {
+        var policy = EvictionPolicy()
+        policy.observe(itemCount: 10, itemBytes: 10_000, small: 1, main: 9)
+        let draws = (0..<1000).map { EvictionPolicy.draw(hash: 7, version: $0 << 8) }
+        let left = [500, 1500, 9000].map { bytes in draws.reduce(0) { $0 + Int(policy.aged(3, bytes: bytes, draw: $1)) }
+        }
+        #expect(left[0] == 2000 && abs(left[1] - 1500) < 60 && left[2] == 0)
+        let admitted = [500, 4000].map { bytes in draws.count { policy.admits([], bytes: bytes, draw: $0, weight: 1) } }
+        #expect(admitted[0] == 1000 && abs(admitted[1] - 250) < 50)
+    }
+
+    @Test func `a ghost is forgotten after about as many evictions as there are items`() {
+        let store = TestStore(StoreConfiguration(memoryBytes: 8 << 20), shards: 1)
+        let value = [UInt8](repeating: 1, count: 3000)
+        for number in 0..<12_000 { store.set(TestStore.hash(number, in: [1]), value) }
+        let remembered = (0..<12_000).count {
+            store.shards[0].cleaner.ghosts.table.remove(TestStore.hash($0, in: [1])) != nil
+        }
+        #expect(abs(remembered - store.statistics.items) * 3 < store.statistics.items)
+    }
+
+    @Test(arguments: [500, 10_000])
+    func `items that are too small for the disk stay while large ones can move`(count: Int) {
+        let disk = DiskConfiguration(regionCount: 128, regionBytes: 128 << 10, bufferBytes: 256 << 10)
+        let tier = TieredStore(disk, segments: 512)
+        tier.fill(0..<count, bytes: 40)
+        tier.fill(count..<(count + 1500), bytes: 5000)
+        #expect(tier.store.statistics.evictions == 0 && tier.store.statistics.demotions > 1000)
+        tier.fill(20_000..<60_000, bytes: 40)
+        #expect(tier.store.statistics.evictions > 0 && tier.store.has(TieredStore.hash(59_999)))
+        #expect(tier.store.faults() == [])
+    }
+}
