@@ -70,6 +70,9 @@ class BatchClient(saved_store.Client):
         self._expect(requests(), b"HD\r\n")
         return keys
 
+    def store_values(self, items: Iterable[tuple[str, bytes]]) -> None:
+        self._expect((b"ms %s %d\r\n%s\r\n" % (key.encode(), len(value), value) for key, value in items), b"HD\r\n")
+
     def delete(self, keys: Iterable[str]) -> None:
         self._expect((f"md {key}\r\n".encode() for key in keys), b"HD\r\n", b"NF\r\n")
 
