@@ -4,6 +4,7 @@ import ClusterLog
 import HashRing
 import Membership
 import PeerProtocol
+import Raft
 import SliceTable
 
 // Who is there, who should own what, and what of it the workers are told.
