@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct MissCurveTests {
     /// A real store whose client reads keys, and sets those that miss.
-    private struct Rig {
+    private struct Rig: ~Copyable {
         let shards: ShardTable
         var curve = MissCurve()
         var turn: Turn
