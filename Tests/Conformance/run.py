@@ -377,10 +377,7 @@ def old_server(options: argparse.Namespace) -> Iterator[tuple[str, int]]:
     """A bridge's old server. Where it executes the requests, it must answer as 1.6.45, so a node stands in for it."""
     if options.bridge in ("old", "to-old"):
         with nodes.Cluster(options.henge, 1, seeds=False) as cluster:
-            for node in cluster.nodes if options.compression else ():
-            node.arguments += ("--compression", "lz4")
-            node.environment |= {"_HENGE_COMPRESS_ALL": "1"}
-        cluster.start_all()
+            cluster.start_all()
             cluster.wait_ready()
             yield cluster.nodes[0].client
     else:
@@ -399,6 +396,9 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
             cluster.nodes[1].arguments = ("--weight", "100")
         for node in cluster.nodes if options.disk else ():
             disk.add(node, "256M", *disk.PATIENT, forced=True)
+        for node in cluster.nodes if options.compression else ():
+            node.arguments += ("--compression", "lz4")
+            node.environment |= {"_HENGE_COMPRESS_ALL": "1"}
         cluster.start_all()
         cluster.wait_ready()
         cluster.wait_settled()
