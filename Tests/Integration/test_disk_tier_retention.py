@@ -79,7 +79,8 @@ class SingleNodeTest(DiskTierTest):
         node.arguments = ("--config", str(settings), *disk.PATIENT)
         node.environment |= disk.FORCING_ENVIRONMENT
 
-        def configure(size: str, item: str = "5M", path: pathlib.Path = disk.directory(node)) -> None:
+        def configure(size: str, item: str = "5M", place: str = "disk") -> None:
+            path = node.data.with_name(place)
             settings.write_text(f'store.max-item-size = "{item}"\ndisk = {{path = "{path}", size = "{size}"}}\n')
 
         def warnings() -> str:
@@ -100,7 +101,7 @@ class SingleNodeTest(DiskTierTest):
         self.assertEqual(disk.cluster_total(cluster, "henge_disk_size_bytes"), 256 * MIB)
         self.assertIn("the largest items do not fit", node.log.read_text())
 
-        configure("260M", path=cluster.directory / "other")
+        configure("260M", place="other")
         self.assertIn("disk.path names another file, which discards", warnings())
         settings.write_text("")
         self.assertIn("disk.path is no longer set, which discards", warnings())
