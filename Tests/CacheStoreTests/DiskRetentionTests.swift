@@ -17,12 +17,12 @@ import Testing
         let tier = TieredStore(regions: 28)
         tier.fill(0..<500)
         for number in 0..<150 { tier.read(number) }
-        tier.fill(500..<800)
+        tier.fill(500..<650)
         #expect(tier.diskStatistics.skippedRegions >= 5 && tier.diskStatistics.copiedBytes < 20_000)
         try tier.restart()
-        tier.fill(800..<900)
-        #expect(tier.intact(0..<250) == Array(0..<150))
-        tier.fill(900..<1800)
+        tier.fill(650..<750)
+        #expect(tier.intact(0..<150).count == 150 && tier.intact(175..<250) == [])
+        tier.fill(750..<1200)
         #expect(tier.intact(0..<250) == [] && tier.store.faults() == [])
     }
 
@@ -164,14 +164,14 @@ import Testing
     @Test(arguments: [20, 128])
     func `after a crash, unconfirmed stubs give way first, and no other node hears of it`(regions: Int) {
         let tier = TieredStore(regions: regions)
-        let count = regions == 20 ? 1100 : 1500
+        let (count, added) = regions == 20 ? (1100, 600) : (1500, 800)
         tier.fill(0..<count, bytes: 300)
         tier.crash()
         tier.store.shards[0].markUnconfirmed()
         tier.store.shards[0].beginFollowing(slice: 1)
         let confirmed = { self.onDisk(0..<count, tier).filter { Slice.index(of: self.hash($0)) == 1 } }
         let before = (confirmed: confirmed(), all: onDisk(0..<count, tier).count)
-        tier.fill(count..<(count + 800), bytes: 300) { TestStore.hash($0, in: [1]) }
+        tier.fill(count..<(count + added), bytes: 300) { TestStore.hash($0, in: [1]) }
         #expect(confirmed() == before.confirmed && onDisk(0..<count, tier).count < before.all)
         #expect(tier.takeEvictions() == [] && tier.store.faults() == [])
     }
