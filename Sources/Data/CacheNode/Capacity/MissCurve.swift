@@ -39,7 +39,7 @@ package struct MissCurve: Sendable {
     private static let itemsWanted = 4096.0
     private static let itemsMin = 1024.0
     /// Beyond this, fewer keys are sampled. It is about 1% of a core.
-    private static let eventsPerSecondMax = 20_000.0
+    private static let eventsPerSecondMax = 5000.0
     /// What all shards together can record between two steps, and what each can at least.
     private static let eventsMax = (node: 16_384, shard: 1024)
     private static let stepMilliseconds = (busy: 50, inUse: 250, idle: 1000)
@@ -91,7 +91,8 @@ package struct MissCurve: Sendable {
         func rate(forItems count: Double) -> Double? { capacity.items.map { min(Self.rateMax, count / max(1, $0)) } }
         let seconds = Double(max(1000, now.milliseconds(since: fittedAt ?? now))) / 1000
         let affordable = share.rate * Self.eventsPerSecondMax * seconds / Double(max(1, eventsSinceFit))
-        let least = rate(forItems: Self.itemsMin) ?? share.rate
+        // The errors of several nodes partly cancel out, so a single node needs more.
+        let least = rate(forItems: Self.itemsMin * (capacity.servedSlices == Slice.count ? 2 : 1)) ?? share.rate
         let wanted = isMemoryTight ? least : max(least, min(affordable, rate(forItems: Self.itemsWanted) ?? share.rate))
         (self.capacity, fittedAt, eventsSinceFit) = (capacity, now, 0)
         if share.rate < least / 2 || abs(capacity.servedSlices - initialSlices) > initialSlices / 4 {
