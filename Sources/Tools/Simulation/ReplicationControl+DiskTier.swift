@@ -60,7 +60,7 @@ extension ReplicationControl {
             "spoilsRecoveredWatermarks",
             NodeRules(.without(\.spoilsRecoveredWatermarks)),
             breaks: .nothingStale,
-            in: "nodes=5 \(quietDisks); diskRace emptyStartElsewhere"
+            in: "nodes=5 program=3 \(quietDisks); diskRace emptyStartElsewhere"
         ),
         ReplicationControl(
             "emptiesRecoveredSlices",
