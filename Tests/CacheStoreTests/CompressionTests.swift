@@ -121,7 +121,7 @@ enum Catalogue {
         let before = store.statistics.compression
         write(0..<100, to: store, tenant: 99)
         #expect(before.dictionaries == limit && store.statistics.compression.items == before.items)
-        #expect(store.statistics.compression.withoutDictionary == 100)
+        #expect(store.statistics.compression.withoutDictionary == before.withoutDictionary + 100)
         for slice in 0..<2 { store.shards[0].flush(slice: slice, tenant: 1, version: store.nextVersion()) }
         #expect(store.statistics.compression.dictionaries == limit - 1)
         write(100..<200, to: store, tenant: 99)

@@ -117,7 +117,7 @@ private final class Pair {
     @Test func `both nodes learn from lost tokens beside a busy main pool`() {
         var (random, lost) = (Xoshiro256(seed: 1), 0)
         let pair = Pair()
-        for _ in 0..<(10 * full) { pair.lookAside(&random) }
+        for _ in 0..<(20 * full) { pair.lookAside(&random) }
         #expect(pair.smallPercent < 15, "refills need no larger small pool")
         pair.write(600)
         for step in 0..<10_000 {

@@ -282,7 +282,7 @@ import Testing
     }
 
     @Test(
-        arguments: [(31, 32_768, .always), (33, 100, .always), (35, 100, .whenFull)] as [(UInt64, Int, CompressionMode)]
+        arguments: [(31, 32_768, .always), (33, 48, .always), (35, 64, .whenFull)] as [(UInt64, Int, CompressionMode)]
     )
     func `compression changes no result`(seed: UInt64, kibibytes: Int, mode: CompressionMode) throws {
         let configuration = StoreConfiguration(memoryBytes: kibibytes << 10, itemBytesMax: 30_000)

@@ -142,6 +142,6 @@ class UpgradeTest(MixedTest):
             self.assertEqual(items.held().keys() ^ before.keys(), set())
             items.write(0.5)
         self.assertEqual(cluster.metrics("n1")[COMPRESSED], 0)
-        self.assertIn("compression is configured but off", cluster.run("status", via="n1").stdout)
+        self.until("status says so", lambda: "compression is configured but off" in cluster.run("status", via="n1").stdout)
         self.henge("upgrade", "finalize", program=self.new)
         self.until("items are compressed", lambda: items.write(0.1) or cluster.metrics("n1")[COMPRESSED] > 0)

@@ -135,9 +135,10 @@ struct Cleaner: ~Copyable {
         guard mode == .whenFull else { return mode == .always }
         let count = items.segments.count
         let liveCount = count - items.segments.gapBytes / items.layout.segmentBytes
+        if account.isPoolScarce, liveCount * 100 > count * SegmentTable.sparseBelow { return true }
         // A resync may bring more than fits, and faster than the balancer makes room.
-        return (account.isPoolScarce && liveCount * 100 > count * SegmentTable.sparseBelow)
-            || (prefersCompaction && liveCount > evenShare / 2)
+        let savedCount = items.compressor.statistics.savedBytes / items.layout.segmentBytes
+        return (prefersCompaction || savedCount > 0) && liveCount + savedCount > evenShare / 2
     }
 
     /// A write's share of the cleaning while fewer than `lowWater` segments are free.
@@ -172,6 +173,11 @@ struct Cleaner: ~Copyable {
 
     /// Borrows blocks or begins to clean a segment. False if neither is possible.
     private mutating func findRoom(for freeCount: Int, effort: Int = 0, _ items: inout ItemTable, _ now: Now) -> Bool {
+        // Otherwise a resync could end with evictions in one shard and plain values in another.
+        if prefersCompaction, effort < Self.effortMax, compresses(items), let next = chooseCompressible(&items) {
+            begin(next, &items, now)
+            return true
+        }
         let missing = freeCount - items.segments.freeCount
         if account.borrow(missing, .convenient, isResync: prefersCompaction, for: &items) { return true }
         var next = chooseVictim(&items, now)
@@ -279,17 +285,21 @@ struct Cleaner: ~Copyable {
         return oldest == SegmentTable.none ? nil : Victim(segment: oldest, purpose: .evict)
     }
 
+    /// What was stored while there was room is at the old end of its pool.
+    private func chooseCompressible(_ items: inout ItemTable) -> Victim? {
+        guard items.compressor.mode != .off, items.segments.freeCount > 0 else { return nil }
+        let (small, main) = (items.segments.small.oldest, items.segments.main.oldest)
+        if items.compressStart(of: small) { return Victim(segment: small, purpose: .compress) }
+        return items.compressStart(of: main) ? Victim(segment: main, purpose: .compress) : nil
+    }
+
     /// A way to make room that loses less than evicting from `usual`, at the price of more work; or `usual`.
     ///
     /// - Parameter effort: the records that the write has cleaned without freeing a segment.
     private mutating func alternative(to usual: Victim, effort: Int, _ items: inout ItemTable, _ now: Now) -> Victim {
         guard effort < Self.effortMax, items.segments.freeCount > 0 else { return usual }
         let (small, main) = (items.segments.small.oldest, items.segments.main.oldest)
-        // What was stored while there was room is at the old end of its pool.
-        if items.compressor.mode != .off {
-            if items.compressStart(of: small) { return Victim(segment: small, purpose: .compress) }
-            if items.compressStart(of: main) { return Victim(segment: main, purpose: .compress) }
-        }
+        if let next = chooseCompressible(&items) { return next }
         if let bytesMin = items.disk?.configuration.itemBytesMin {
             guard survey.hasLargeItems(items.segments, bytesMin: bytesMin) else { return usual }
             // The pool ends in a long run of items that stay.
@@ -298,11 +308,36 @@ struct Cleaner: ~Copyable {
             }
             return Victim(segment: usual.segment, purpose: .evict, keptBytesBelow: bytesMin)
         }
-        guard usual.segment == small, effort < Self.examinedMax,
+        var next = usual
+        if usual.segment == small, effort < Self.examinedMax,
             case (let smallAge?, let mainAge?) = items.segments.ages(now),
             policy.growsSmall(smallAge: smallAge, mainAge: mainAge)
-        else { return usual }
-        return Victim(segment: main, purpose: .evict, isOptional: true)
+        {
+            next = Victim(segment: main, purpose: .evict, isOptional: true)
+        }
+        guard effort > 0 || items.segments.freeCount <= reserveCount else { return next }
+        let segment = skipTinyItems(from: next.segment, items.segments)
+        return Victim(segment: segment, purpose: .evict, isOptional: next.isOptional)
+    }
+
+    /// A run of tiny items frees nothing, so a write that waits passes over it. Returns a later segment of the pool that
+    /// has others, or `oldest`.
+    private func skipTinyItems(from oldest: UInt32, _ segments: SegmentTable) -> UInt32 {
+        guard segments.rows[Int(oldest)].live > 0 else { return oldest }
+        var (segment, distance) = (oldest, 0)
+        while segment != SegmentTable.none {
+            var hasOthers = false
+            // Only at powers of two, so that a long run costs few cache misses.
+            if distance.nonzeroBitCount <= 1, distance == 0 || !segments.rows[Int(segment)].isOpen {
+                segments.visitFirst(Self.batchMax, of: segment) { record, _ in
+                    hasOthers = record.kind == .chunk || !policy.isTiny(bytes: record.plainByteCount)
+                    return !hasOthers
+                }
+            }
+            if hasOthers { return segment }
+            (segment, distance) = (segments.rows[Int(segment)].next, distance + 1)
+        }
+        return oldest
     }
 
     private mutating func begin(_ next: Victim, _ items: inout ItemTable, _ now: Now) {

@@ -14,7 +14,7 @@ final class ValueDictionary {
     private static let sampleInterval = 8
     /// After so many failures in a row, only one in this many values of about that size is tried.
     private static let failuresMax = 32
-    /// The savings are judged after so many attempts. They are poor below this percentage, or 3/4 of the best.
+    /// The savings are judged after so many values, tried or not. They are poor below this percentage, or 3/4 of the best.
     private static let windowAttempts = 4096
     private static let poorPercent = 25
 
@@ -83,6 +83,7 @@ final class ValueDictionary {
         let size = plainBytes.leadingZeroBitCount
         guard failures[size] > Self.failuresMax, !failures[size].isMultiple(of: Self.failuresMax) else { return false }
         failures[size] += 1
+        window.attempts += 1
         return true
     }
 
@@ -90,7 +91,7 @@ final class ValueDictionary {
         let size = plainBytes.leadingZeroBitCount
         failures[size] = savedBytes > 0 ? 0 : failures[size] + 1
         window = (window.attempts + 1, window.plainBytes + plainBytes, window.savedBytes + savedBytes)
-        guard window.attempts == Self.windowAttempts else { return }
+        guard window.attempts >= Self.windowAttempts else { return }
         let percent = 100 * window.savedBytes / window.plainBytes
         isOutdated = freeBytes == 0 && percent < max(Self.poorPercent, bestPercent * 3 / 4)
         (bestPercent, window) = (max(bestPercent, percent), (0, 0, 0))

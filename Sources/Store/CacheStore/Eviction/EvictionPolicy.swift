@@ -88,11 +88,13 @@ struct EvictionPolicy: Sendable {
     @inline(__always)
     func isRead(frequency: UInt8, isMain: Bool) -> Bool { frequency >= (isMain ? 1 : promotionHits) }
 
+    @inline(__always)
+    func isTiny(bytes: Int) -> Bool { protectsUnread && bytes &* Self.tinyFactor < meanBytes }
+
     /// Whether an item at the end of its pool moves on to the main pool. Otherwise it leaves.
     @inline(__always)
     func keeps(frequency: UInt8, isMain: Bool, bytes: Int) -> Bool {
-        isRead(frequency: frequency, isMain: isMain)
-            || (!isMain && protectsUnread && bytes &* Self.tinyFactor < meanBytes)
+        isRead(frequency: frequency, isMain: isMain) || (!isMain && isTiny(bytes: bytes))
     }
 
     /// Counts an item that is kept, and returns its new frequency.
