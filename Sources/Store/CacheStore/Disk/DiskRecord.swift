@@ -16,7 +16,7 @@ public struct DiskItem: Hashable, Sendable {
 /// The bytes that were read for a `DiskItem`. It borrows them.
 ///
 ///     0 checksum    8 position    16 CAS unique    24 flags    28 value length    32 last access (24 bits), key length (8)
-///     36 meta flags, fetched    37 key, value, zeros up to a multiple of `unitBytes`
+///     36 meta flags, fetched, inherited    37 key, value, zeros up to a multiple of `unitBytes`
 ///
 /// The checksum is seeded with the key's hash. The position is the record's offset plus a number that is drawn whenever its
 /// region is opened, so a lost or misplaced write cannot make an older record pass. Version and expiry are the stub's.
@@ -24,6 +24,7 @@ public struct DiskRecord {
     static let unitBytes = 32
     static let headerBytes = 37
     private static let fetchedBit: UInt8 = 0x80
+    private static let inheritedBit: UInt8 = 0x40
 
     public let item: DiskItem
     private let start: UnsafeRawPointer
@@ -50,11 +51,15 @@ public struct DiskRecord {
         start.storeBytes(of: item.flags, toByteOffset: 24, as: UInt32.self)
         start.storeBytes(of: UInt32(item.value.count), toByteOffset: 28, as: UInt32.self)
         start.storeBytes(of: item.lastAccess | UInt32(item.key.count) << 24, toByteOffset: 32, as: UInt32.self)
-        bytes[36] = item.metaFlags.rawValue | (item.isFetched ? fetchedBit : 0)
+        bytes[36] = item.metaFlags.rawValue | (item.isFetched ? fetchedBit : item.frequency > 0 ? inheritedBit : 0)
         if let key = item.key.baseAddress { memcpy(start + headerBytes, key, item.key.count) }
         item.value.copy(to: start + headerBytes + item.key.count)
         start.storeBytes(of: Checksum.of(.init(rebasing: bytes[8...]), seed: item.hash), as: UInt64.self)
     }
+
+    /// 1 if the stub began with a read although this value was never fetched, as after an overwrite. Only a higher frequency
+    /// shows a fetch.
+    var inheritedFrequency: UInt8 { start.load(fromByteOffset: 36, as: UInt8.self) & Self.inheritedBit == 0 ? 0 : 1 }
 
     /// The item, with what its stub and slot say now.
     func view(_ stub: Stub.Fields, frequency: UInt8) -> ItemView {
@@ -62,8 +67,8 @@ public struct DiskRecord {
         let bits = start.load(fromByteOffset: 36, as: UInt8.self)
         let key = UnsafeRawBufferPointer(start: start + Self.headerBytes, count: Int(access >> 24))
         let valueBytes = Int(start.loadUnaligned(fromByteOffset: 28, as: UInt32.self))
-        var word = Record.bits(stub.alteration?.metaFlags ?? MetaFlags(rawValue: bits & ~Self.fetchedBit))
-        if bits & Self.fetchedBit != 0 || frequency > 0 { word |= Record.fetchedBit }
+        var word = Record.bits(stub.alteration?.metaFlags ?? MetaFlags(rawValue: bits).intersection(.all))
+        if bits & Self.fetchedBit != 0 || frequency > inheritedFrequency { word |= Record.fetchedBit }
         return ItemView(
             key: key,
             value: ItemValue(UnsafeRawBufferPointer(start: start + Self.headerBytes + key.count, count: valueBytes)),

@@ -52,6 +52,7 @@ extension Shard {
         guard let slot = liveStub(hash, now) else { return }
         items.counters.diskHits &+= 1
         raiseFrequency(slot, hash)
+        if Slot.frequency(slot.pointee) == record.inheritedFrequency { raiseFrequency(slot, hash) }
         guard cleaner.ghosts.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
             items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none
         else { return }
