@@ -59,10 +59,10 @@ extension TestCluster {
         return cluster
     }
 
-    /// Returns the number of parts.
+    /// Returns the number of parts of the resync. The comparison, which could hide its faults, does not run.
     private func finish(_ cluster: TestCluster) throws -> Int {
         var parts = 0
-        while parts < 100, try cluster.pullOnce() { parts += 1 }
+        while parts < 100, !cluster.look(1, { $0.isEqual(cluster.slice) }), try cluster.pullOnce() { parts += 1 }
         #expect(cluster.recordProposals())
         #expect(cluster.isInSync(1))
         #expect(cluster.content(1) == cluster.content(0))
