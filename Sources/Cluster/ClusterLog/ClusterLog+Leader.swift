@@ -203,6 +203,8 @@ extension ClusterLog {
         return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
             let row = table[slice]
             guard row.inSync.isEmpty, row.primary.map({ isLost($0) }) ?? true else { return [] }
+            // While all nodes stop, an empty start would serve nobody, and void what the last holder has saved.
+            if live.isEmpty, row.primary != nil { return [] }
             let owners = desired.owners(of: slice)
             if live.isEmpty || !configuration.clusterRules.substitutesOwners {
                 return owners.filter { !table.hasEnded($0) }
