@@ -57,8 +57,8 @@ def compressed_hit(bench: Bench) -> dict[str, Any]:
 
 def _fill(*servers: Henge) -> None:
     def batch(start: int) -> Batch:
-        read = start % READ_KEYS
-        return Batch((), range(start, start + BATCH_READS), range(read, read + BATCH_READS))
+        read = range(start % READ_KEYS, start % READ_KEYS + BATCH_READS)
+        return Batch(read, range(start, start + BATCH_READS), read)
 
     trace = Trace([batch(start) for start in range(0, ALL_KEYS, BATCH_READS)], [VALUE_BYTES] * ALL_KEYS)
     plain = value_corpus.serialized()
