@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import statistics
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -24,6 +25,8 @@ MEGABYTES, QUICK_MEGABYTES = 128, 32
 AIMS, BEFORE_AIM = {"incompressible": 1.05, "lz4": 0.90}, 1.02
 ERROR_AIM_POINTS = 1
 LATE_SECONDS_MAX = 1
+# A node simulates its sampled requests at least once a second.
+SIMULATION_SECONDS = 1.5
 
 
 def pool_misses(bench: Bench) -> dict[str, Any]:
@@ -58,6 +61,7 @@ def prediction(bench: Bench) -> dict[str, Any]:
     for name, trace in _traces(bench):
         with _cluster(bench, bench.henge, megabytes) as nodes:
             replay(trace, noise, nodes.addresses[:1])
+            time.sleep(SIMULATION_SECONDS)
             status, body = http_get(nodes.nodes[0].admin, "/v1/memory", timeout=20)
         if status != 200:
             raise Skipped(f"{bench.henge} predicts no hit ratios")
