@@ -177,7 +177,7 @@ package struct ReplicationControl: Sendable {
             "writesReachLearners",
             NodeRules(.without(\.streamsDuringResync)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=40 snapshots=64; late 20; addNode; run 1500; crash n1; run 1500"
+            in: "nodes=3 replicas=1 program=3 clients=40 snapshots=64; late 20; addNode; run 1500; crash n1; run 1500"
         ),
         ReplicationControl(
             "answersOfCopiesCount",
@@ -251,7 +251,7 @@ package struct ReplicationControl: Sendable {
             "changedKeysAreComplete",
             NodeRules(.without(\.repairsFromCompleteList)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=40 snapshots=64; pause n1; run 2000; resume n1; run 1500"
+            in: "nodes=3 replicas=1 program=3 clients=40 snapshots=64; pause n1; run 2000; resume n1; run 1500"
         ),
         ReplicationControl(
             "resyncsWithinWindow",
