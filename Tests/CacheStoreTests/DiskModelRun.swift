@@ -379,7 +379,7 @@ final class DiskModelRun {
             note(.readOfOtherKey)
             return try compare(key)
         }
-        try check(found == wanted, "a late read finds \(Self.brief(found)), not \(Self.brief(wanted))")
+        try check(found == wanted, "late read: \(Self.brief(found)) is there, and \(Self.brief(wanted)) should be")
         note(read.item.isBuffered ? .hitInBuffer : .hitInFile)
         if found.value.count > tier.store.pool.layout.recordBytesMax { note(.hitOfChunks) }
         self[hash].accesses[key]?.isFetched = true

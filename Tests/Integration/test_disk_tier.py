@@ -18,6 +18,7 @@ from harness.generator import Generator
 from harness.memory_watch import MIB, OVERHEAD_BYTES, MemoryWatch
 from harness.nodes import Cluster, size_bytes
 from support import reports
+from test_memory_option import LimitedCluster
 from test_users import PASSWORD, Talk
 
 
@@ -150,7 +151,9 @@ class SingleNodeTest(DiskTierTest):
 
 
 class MemcachedArguments(Cluster):
-    """Nodes whose memory is set by memcached's options."""
+    """Nodes whose memory is set by memcached's options, under a chart's memory limit."""
+
+    launcher = LimitedCluster.launcher
 
     def __init__(self, henge: str, count: int, **options) -> None:
         super().__init__(henge, count, **options)
@@ -159,7 +162,7 @@ class MemcachedArguments(Cluster):
 
 class LokiTest(DiskTierTest):
     def make(self, count: int, **options) -> Cluster:
-        return MemcachedArguments(support.henge, count, **options)
+        return MemcachedArguments(support.henge, count, **options | {"memory": "128"})
 
     def test_the_arguments_of_lokis_chart_turn_the_tier_on(self) -> None:
         cluster = self.cluster(1, start=False, seeds=False)
