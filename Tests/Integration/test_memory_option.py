@@ -19,7 +19,7 @@ from support import ClusterTest, reports
 from test_upgrade import MixedTest, RollingCluster
 from test_users import Talk
 
-# They ask for 300 MB. With 4 MiB of client buffers a node closes about four of them a second, and large writes wait for that.
+# With 4 MiB of client buffers a node closes about four stalled clients a second, and large writes wait for that.
 UNREAD = large_reads.Gets(clients=30, keys=20, value_bytes=500_000)
 
 
