@@ -129,9 +129,7 @@ class UpgradeTest(MixedTest):
     @support.long
     def test_compression_waits_for_the_finalization_so_that_a_rollback_keeps_the_items(self) -> None:
         cluster = self.cluster(1, start=False, memory=str(MEMORY_BYTES))
-        file, items = cluster.directory / "henge.toml", Items(cluster)
-        file.touch()
-        cluster.node("n1").arguments = ("--config", str(file))
+        file, items = cluster.directory / "n1.toml", Items(cluster)
         cluster.install("n1", self.old)
         self.start("n1")
         items.write(1)

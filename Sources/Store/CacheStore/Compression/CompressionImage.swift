@@ -22,7 +22,7 @@ struct CompressionImage: Sendable {
         guard block.bytes.count > CompressedBlock.headerBytes, block.plainBytes == target.count,
             let start = target.baseAddress,
             let samples = block.dictionaryID == 0 ? [] : dictionaries[block.dictionaryID]?.samples,
-            samples.withUnsafeBytes({ block.decompress(to: start, dictionary: $0) })
+            samples.withUnsafeBytes({ block.decompress(to: start, samples: $0) })
         else { throw MalformedBytes() }
     }
 }

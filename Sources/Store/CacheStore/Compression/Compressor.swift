@@ -48,7 +48,7 @@ struct Compressor: ~Copyable {
     init(shardBytes: Int, plainBytesMax: Int, image: CompressionImage? = nil) {
         self.plainBytesMax = plainBytesMax
         dictionaryBytes = min(max(Self.dictionaryBytesMin, shardBytes / Self.dictionaryShare), ValueDictionary.bytesMax)
-        let affordable = shardBytes / Self.memoryShare / (dictionaryBytes + ValueDictionary.streamBytes)
+        let affordable = shardBytes / Self.memoryShare / (dictionaryBytes + ValueDictionary.overheadBytes)
         statistics.dictionariesMax = min(max(Self.dictionariesMin, affordable), Self.ids.count)
         table.initialize(repeating: UnsafeRawBufferPointer(start: nil, count: 0), count: dictionaries.count)
         guard let image else { return }
@@ -184,7 +184,7 @@ struct Compressor: ~Copyable {
         (dictionaries[id], table[id]) = (dictionary, dictionary.bytes)
         if !entry.isRetired { current[entry.tenant] = id }
         statistics.dictionaries += 1
-        statistics.dictionaryBytes += entry.capacity + ValueDictionary.streamBytes
+        statistics.dictionaryBytes += entry.capacity + ValueDictionary.overheadBytes
     }
 
     private mutating func retire(_ id: Int) {
@@ -196,7 +196,7 @@ struct Compressor: ~Copyable {
     private mutating func freeIfUnused(_ id: Int) {
         guard let dictionary = dictionaries[id], dictionary.isRetired, dictionary.references == 0 else { return }
         statistics.dictionaries -= 1
-        statistics.dictionaryBytes -= dictionary.bytes.count + ValueDictionary.streamBytes
+        statistics.dictionaryBytes -= dictionary.bytes.count + ValueDictionary.overheadBytes
         (dictionaries[id], table[id]) = (nil, UnsafeRawBufferPointer(start: nil, count: 0))
     }
 }

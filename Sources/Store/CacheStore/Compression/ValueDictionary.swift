@@ -8,6 +8,10 @@ final class ValueDictionary {
     /// LZ4 reaches no further back.
     static let bytesMax = 64 << 10
     static var streamBytes: Int { Int(LZ4_sizeofState()) }
+    /// The room behind the samples for `CompressedBlock.decompress`.
+    static var outputBytes: Int { 4096 }
+    /// The memory that a dictionary takes beside its samples.
+    static var overheadBytes: Int { streamBytes + outputBytes }
     /// One sample takes at most one part in this many.
     private static let sampleShare = 16
     /// The first half takes every value, and the second one in this many.
@@ -40,7 +44,10 @@ final class ValueDictionary {
     init(_ image: CompressionImage.Entry) {
         (tenant, references, isRetired) = (image.tenant, image.references, image.isRetired)
         (oldestVersion, freeBytes) = (image.oldestVersion, image.capacity - image.samples.count)
-        buffer = .allocate(byteCount: image.capacity, alignment: 64)
+        buffer = .init(
+            start: .allocate(byteCount: image.capacity + Self.outputBytes, alignment: 64),
+            count: image.capacity
+        )
         buffer.initializeMemory(as: UInt8.self, repeating: 0)
         UnsafeMutableRawBufferPointer(rebasing: buffer[freeBytes...]).copyBytes(from: image.samples)
         load()
