@@ -93,7 +93,8 @@ class FullCacheTest(HotRestarts):
         self.assertEqual(cluster.stop("n1"), 0)
         self.up(cluster)
         self.assertEqual(items.held().keys() ^ before.keys(), set())
-        reload("off", lambda count: count == 0)
+        # False matches of ghosts put a few items into the main pool, where unread writes do not displace them.
+        reload("off", lambda count: count < plain / 100)
 
     def kept_shares(self, method: str) -> dict[str, float]:
         cluster = self.cluster(4, start=False, memory=str(2 * MEMORY_BYTES), arguments=("--compression", method))
@@ -140,6 +141,6 @@ class UpgradeTest(MixedTest):
             self.assertEqual(items.held().keys() ^ before.keys(), set())
             items.write(0.5)
         self.assertEqual(cluster.metrics("n1")[COMPRESSED], 0)
-        self.until("status says so", lambda: "compression is configured but off" in cluster.run("status", via="n1").stdout)
+        self.until("the warning", lambda: "compression is configured but off" in cluster.run("status", via="n1").stdout)
         self.henge("upgrade", "finalize", program=self.new)
         self.until("items are compressed", lambda: items.write(0.1) or cluster.metrics("n1")[COMPRESSED] > 0)
