@@ -19,9 +19,6 @@ from support import ClusterTest, reports
 from test_upgrade import MixedTest, RollingCluster
 from test_users import Talk
 
-# With 4 MiB of client buffers a node closes about four stalled clients a second, and large writes wait for that.
-UNREAD = large_reads.Gets(clients=30, keys=20, value_bytes=500_000)
-
 
 class MemcachedCluster(Cluster):
     """Has `-m` in place of `--memory`, and the default number of workers."""
@@ -75,7 +72,7 @@ class MemoryOptionTest(ClusterTest):
                 FullCache(generator, memory, seed=support.seed, values=Values.of(300)).fill(cluster.clients(), 1.3)
                 small = ("--connections", 900, "--depth", 16, "--get-share", 0.5, "--seconds", 2, "--key-size", 24)
                 generator.start("closed", [cluster.nodes[0].client_address], *small).result()
-                reads = large_reads.LargeReads(UNREAD, cluster.nodes[0].client, memory)
+                reads = large_reads.LargeReads(large_reads.MANY_UNREAD, cluster.nodes[0].client, memory)
                 with reads.sent(), flood(generator, cluster.clients(), memory, seconds=3, seed=support.seed) as flooded:
                     pass
             self.assertGreater(flooded.stored, 0, flooded.reasons)
