@@ -53,7 +53,7 @@ struct ClientBudget {
     private var activeBytes = 0
     /// Active and passive.
     private(set) var totalBytes = 0
-    /// Sessions that wait for memory, oldest first.
+    /// Sessions that wait for memory, in the order in which they get it.
     private var waiting: [ClientSession] = []
     /// Sessions with deferred reads whose own state has changed.
     private var due: [ClientSession] = []
@@ -227,7 +227,7 @@ struct ClientBudget {
         return isNext ? .next : .later
     }
 
-    /// Gives out the memory that has become free, first to the sessions that have waited longest.
+    /// Gives out the memory that has become free.
     mutating func grant() -> [Grant] {
         var grants: [Grant] = []
         var index = 0
@@ -281,7 +281,13 @@ struct ClientBudget {
     private mutating func wait(_ session: ClientSession) {
         guard !session.storage.pointee.memory.isWaiting else { return }
         session.storage.pointee.memory.isWaiting = true
-        waiting.append(session)
+        var index = waiting.count
+        if session.storage.pointee.memory.wantedInputBytes > 0 {
+            // Writers take turns with readers, each of which may turn out to be stalled and hold its memory for a second.
+            let lastWriter = waiting.lastIndex { $0.storage.pointee.memory.wantedInputBytes > 0 }
+            index = min(index, (lastWriter ?? -1) + 2)
+        }
+        waiting.insert(session, at: index)
         hasWaiting = true
         waitCount += 1
         if hasInputRoom { isDue = true }
