@@ -102,7 +102,7 @@ def tests_of(suite: unittest.TestSuite):
 
 
 def is_long(test: unittest.TestCase) -> bool:
-    return getattr(getattr(test, test._testMethodName), "is_long", False)
+    return any(getattr(owner, "is_long", False) for owner in (test, getattr(test, test._testMethodName)))
 
 
 def is_quiet(test: unittest.TestCase) -> bool:
