@@ -51,11 +51,11 @@ class WrongValueTest(support.ClusterTest):
     def test_evicted_items_do_not_return_with_a_stopped_node_whose_peer_has_restarted(self) -> None:
         cluster = self.cluster(memory="16M", workers=1, arguments=["--save-on-stop", "--fill-delay", "10m"])
         talk = self.talk(cluster, "n1")
-        old, large = [f"old:{number}" for number in range(3_000)], [f"large:{number}" for number in range(600)]
+        old, new = [f"old:{number}" for number in range(3_000)], [f"new:{number}" for number in range(15_000)]
         self.replies(talk, "ms {} 2000\r\n" + "x" * 2000, old)
         cluster.stop("n3")
-        self.replies(talk, "ms {} 200000\r\n" + "x" * 200_000, large)
-        self.replies(talk, "md {}", large)
+        self.replies(talk, "ms {} 2000\r\n" + "x" * 2000, new)
+        self.replies(talk, "md {}", new)
         evicted = self.replies(talk, "mg {} u", old)["EN"]
         self.assertGreater(len(evicted), 500)
         cluster.stop("n2")
