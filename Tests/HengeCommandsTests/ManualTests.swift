@@ -108,7 +108,9 @@ import Testing
     @Test func `a setting is documented as reloadable exactly if a reload applies it`() throws {
         let layers = SettingsLayers(host: HostFacts(name: "n1", processors: 4, isRoot: true))
         let original = try layers.resolve()
-        let values = ["3", "2s", "true", "debug", "16M", "127.0.0.1:7", "1.3", "tcp", "safe", "nearest", "drain", "32"]
+        let values = [
+            "3", "2s", "true", "debug", "16M", "127.0.0.1:7", "1.3", "tcp", "safe", "nearest", "drain", "32", "lz4",
+        ]
         for entry in SettingDescription.all {
             var isApplied = false
             for value in values {
