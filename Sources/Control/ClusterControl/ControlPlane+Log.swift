@@ -171,7 +171,10 @@ extension ControlPlane {
             publisher.invalidate()
         }
         let (table, changed) = (log.table, concernsAll ? nil : Set(news.slices).sorted())
-        sendTable(slices: changed, &call)
+        // Until a return from another branch has ended this generation, the table may name it as a primary. The shards have
+        // discarded their items, and would resync the replicas to nothing. They get the table with the next generation.
+        let hasVoidRoles = log.arrival?.emptied != nil && table.slot(of: peers.own.nodeGeneration) != nil
+        if !hasVoidRoles { sendTable(slices: changed, &call) }
         var slices = changed ?? Array(0..<Slice.count)
         localLog.removeDecidedProposals(among: slices, now: call.now.instant)
         if let keptIndex = publisher.keptIndex {
