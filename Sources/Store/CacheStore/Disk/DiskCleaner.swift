@@ -59,7 +59,8 @@ public struct DiskCleaner {
         var urgency = Urgency.idle
         if let milliseconds = log.configuration.demotesAfterMilliseconds {
             for shard in 0..<shardCount { withShard(shard) { $0.demoteItems(olderThan: milliseconds, now: now) } }
-            log.flush()
+            // Each flush pads a block, which would use up the regions as fast as compactions free them.
+            if log.pressure(now: now.instant) == .none { log.flush() }
             urgency = .soon
         }
         if !log.lostRegions.isEmpty {
