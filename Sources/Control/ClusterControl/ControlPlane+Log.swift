@@ -36,7 +36,8 @@ extension ControlPlane {
         case .store(let write): call.effects.append(.storeLog(write, number: localLog.number))
         case .news(let news): follow(news, &call)
         case .ended: endGeneration(&call)
-        case .separate: separate(&call)
+        // After the checkpoint a fork would serve nothing, and make the next process discard the items.
+        case .separate: if !lifecycle.hasCheckpoint { separate(&call) }
         case .leave(let logSwitch): leave(logSwitch, &call)
         case .recover: recover(&call)
         case .confirmed(let requests):

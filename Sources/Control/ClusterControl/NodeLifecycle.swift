@@ -102,7 +102,7 @@ package struct NodeLifecycle: Sendable {
     private var keepsSlices = false
     private var savesStore = false
     private var hasStoppedServing = false
-    private var hasCheckpoint = false
+    private(set) var hasCheckpoint = false
     private var lastPauseAt: Instant?
     private var stopAction = StopAction.handOff
     private var wasSignalled = false
