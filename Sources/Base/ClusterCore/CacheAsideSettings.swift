@@ -4,31 +4,73 @@ package struct CacheAsideSettings: Hashable, Sendable {
     package static let allKeys = "*"
     package static let waitMillisecondsRange: ClosedRange<UInt64> = 0...5000
     package static let windowMillisecondsRange: ClosedRange<UInt64> = 1000...600_000
-    /// They bound the size of node reports and the number of time series.
+    package static let holdOffMillisecondsRange: ClosedRange<UInt64> = 0...60_000
+    /// For each list. They bound the size of node reports and the number of time series.
     package static let prefixesMax = 64
     package static let prefixBytesMax = 250
 
-    /// As clients send them, in any tenant. Without any, the feature is off.
+    /// Those of the protected keys, as clients send them, in any tenant.
     package var prefixes: [String]
     /// How long a read waits for another client's refill; 0: it does not.
     package var waitMilliseconds: UInt64
     /// How long after a miss a write still counts as its refill.
     package var windowMilliseconds: UInt64
+    /// A value that is stored within this time after an invalidation expires when the time is over; 0: no hold-off.
+    package var holdOffMilliseconds: UInt64
+    /// The prefixes of keys that are neither protected nor observed, whatever the other lists say.
+    package var exceptions: [String]
+    /// The prefixes of keys whose refills are only counted.
+    package var observed: [String]
 
-    package init(prefixes: [String] = [], waitMilliseconds: UInt64 = 250, windowMilliseconds: UInt64 = 10_000) {
+    package init(
+        prefixes: [String] = [],
+        waitMilliseconds: UInt64 = 250,
+        windowMilliseconds: UInt64 = 10_000,
+        holdOffMilliseconds: UInt64 = 0,
+        exceptions: [String] = [],
+        observed: [String] = []
+    ) {
         self.prefixes = prefixes
         self.waitMilliseconds = waitMilliseconds
         self.windowMilliseconds = windowMilliseconds
+        self.holdOffMilliseconds = holdOffMilliseconds
+        self.exceptions = exceptions
+        self.observed = observed
     }
 
-    package var isOn: Bool { !prefixes.isEmpty }
+    /// Whether any keys are protected or observed.
+    package var isOn: Bool { isProtecting || !observed.isEmpty }
 
-    /// The form that nodes compare: the prefixes are sorted and distinct, and the times do not matter while it is off.
+    package var isProtecting: Bool { !prefixes.isEmpty }
+
+    /// The form that nodes compare: the lists are sorted and distinct, and nothing else matters while it is off.
     package var normalized: CacheAsideSettings {
         guard isOn else { return CacheAsideSettings() }
         var settings = self
         settings.prefixes = Self.sorted(prefixes)
+        settings.exceptions = Self.sorted(exceptions)
+        settings.observed = Self.sorted(observed)
         return settings
+    }
+
+    /// The oldest cluster version that can follow all of these settings.
+    package var requiredVersion: ClusterVersion {
+        guard isOn else { return .first }
+        return holdOffMilliseconds == 0 && exceptions.isEmpty && observed.isEmpty ? .third : .fourth
+    }
+
+    /// What a cluster or a gateway of that version can follow. Where exceptions are unknown, a prefix that overlaps one is
+    /// left out, because protection would discard writes of the sessions and locks that the exception is for.
+    package func limited(to version: ClusterVersion) -> CacheAsideSettings {
+        guard version < requiredVersion else { return self }
+        guard version >= .third else { return CacheAsideSettings() }
+        let whole = prefixes.filter { prefix in
+            !exceptions.contains {
+                prefix == Self.allKeys || $0.utf8.starts(with: prefix.utf8) || prefix.utf8.starts(with: $0.utf8)
+            }
+        }
+        return Self(prefixes: whole, waitMilliseconds: waitMilliseconds, windowMilliseconds: windowMilliseconds)
+            .normalized
     }
 
     /// In the order of their bytes, without duplicates.
@@ -41,37 +83,68 @@ package struct CacheAsideSettings: Hashable, Sendable {
     /// The settings as `name=value` words, for messages.
     package var text: String {
         guard isOn else { return "cache-aside=off" }
-        return """
-            cache-aside=\(prefixes.joined(separator: ",")) cache-aside.wait=\(waitMilliseconds)ms \
-            cache-aside.window=\(windowMilliseconds)ms
-            """
+        var words = [
+            "cache-aside=\(isProtecting ? prefixes.joined(separator: ",") : "off")",
+            "cache-aside.wait=\(waitMilliseconds)ms", "cache-aside.window=\(windowMilliseconds)ms",
+        ]
+        if holdOffMilliseconds > 0 { words.append("cache-aside.hold-off=\(holdOffMilliseconds)ms") }
+        if !exceptions.isEmpty { words.append("cache-aside.except=\(exceptions.joined(separator: ","))") }
+        if !observed.isEmpty { words.append("cache-aside.observe=\(observed.joined(separator: ","))") }
+        return words.joined(separator: " ")
     }
 }
 
 // In the cluster log, node reports and topology updates. docs/internals/formats.md has the layout.
 
 extension CacheAsideSettings {
+    /// Set in the count of `prefixes` if the fields of cluster version 4 follow them.
+    private static let extendedBit: UInt8 = 0x80
+
+    private var isExtended: Bool { requiredVersion >= .fourth }
+    private var lists: [[String]] { [prefixes, exceptions, observed] }
+
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        self.init()
         waitMilliseconds = UInt64(try reader.integer(UInt16.self))
         windowMilliseconds = UInt64(try reader.integer(UInt32.self))
-        prefixes = []
-        for _ in 0..<(try reader.integer(UInt8.self)) { prefixes.append(try reader.shortText()) }
-        guard isOn, isWithinLimits, Set(prefixes).count == prefixes.count else { throw MalformedBytes() }
+        let count = try reader.integer(UInt8.self)
+        let hasExtension = count & Self.extendedBit != 0
+        for _ in 0..<(count & ~Self.extendedBit) { prefixes.append(try reader.shortText()) }
+        if hasExtension {
+            holdOffMilliseconds = UInt64(try reader.integer(UInt32.self))
+            for _ in 0..<(try reader.integer(UInt8.self)) { exceptions.append(try reader.shortText()) }
+            for _ in 0..<(try reader.integer(UInt8.self)) { observed.append(try reader.shortText()) }
+        }
+        guard isOn, isWithinLimits, hasExtension == isExtended, lists.allSatisfy({ Set($0).count == $0.count }) else {
+            throw MalformedBytes()
+        }
     }
 
     /// Only for settings that are on. Every format leaves them out otherwise.
     package func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(UInt16(waitMilliseconds))
         buffer.appendInteger(UInt32(windowMilliseconds))
-        buffer.append(UInt8(prefixes.count))
+        buffer.append(UInt8(prefixes.count) | (isExtended ? Self.extendedBit : 0))
         for prefix in prefixes { buffer.appendShortText(prefix) }
+        guard isExtended else { return }
+        buffer.appendInteger(UInt32(holdOffMilliseconds))
+        for list in [exceptions, observed] {
+            buffer.append(UInt8(list.count))
+            for prefix in list { buffer.appendShortText(prefix) }
+        }
     }
 
-    var encodedBytes: Int { prefixes.reduce(2 + 4 + 1) { $0 + 1 + $1.utf8.count } }
+    var encodedBytes: Int {
+        let fixed: Int = 2 + 4 + 1
+        let extended: Int = isExtended ? 4 + 1 + 1 : 0
+        return lists.joined().reduce(fixed + extended) { $0 + 1 + $1.utf8.count }
+    }
 
     var isWithinLimits: Bool {
         Self.waitMillisecondsRange.contains(waitMilliseconds)
-            && Self.windowMillisecondsRange.contains(windowMilliseconds) && prefixes.count <= Self.prefixesMax
-            && prefixes.allSatisfy { (1...Self.prefixBytesMax).contains($0.utf8.count) }
+            && Self.windowMillisecondsRange.contains(windowMilliseconds)
+            && Self.holdOffMillisecondsRange.contains(holdOffMilliseconds)
+            && lists.allSatisfy { $0.count <= Self.prefixesMax }
+            && lists.joined().allSatisfy { (1...Self.prefixBytesMax).contains($0.utf8.count) }
     }
 }

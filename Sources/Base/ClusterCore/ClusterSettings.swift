@@ -36,5 +36,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var withoutCacheAside: ClusterSettings { with(CacheAsideSettings()) }
 
     /// What a cluster of that version can follow.
-    package func limited(to version: ClusterVersion) -> ClusterSettings { version >= .third ? self : withoutCacheAside }
+    package func limited(to version: ClusterVersion) -> ClusterSettings {
+        version >= cacheAside.requiredVersion ? self : with(cacheAside.limited(to: version))
+    }
 }

@@ -12,6 +12,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var stopDelayMilliseconds: UInt64 = 0
     /// Whether a stop ends with a checkpoint that the shell saves.
     package var savesOnStop = false
+    /// Whether a sick node is quarantined. Otherwise there is only a warning.
+    package var quarantines = true
     /// It takes effect from cluster version 4 on.
     package var compression = CompressionMode.off
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for doctor checks to compare; at

@@ -143,7 +143,7 @@ package final class Topology: Sendable {
         self.lacksQuorum = lacksQuorum
         self.seesQuorum = seesQuorum
         self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
-        self.cacheAside = clusterVersion >= .third ? cacheAside : CacheAsideSettings()
+        self.cacheAside = cacheAside.limited(to: clusterVersion)
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {
