@@ -5,11 +5,11 @@ package import SliceTable
 
 // Where a cluster goes on without a quorum: pairs, and clusters that prefer answers to agreement.
 //
-// Who hears no majority for some seconds begins a *branch*: the log goes on from the last entry that it knows, with this
-// node as the only voter. Of those who hear each other the one with the most entries begins it, and the others follow.
-// When two branches meet, one ends, and its nodes come to the other with nothing. First they name the slices that were
-// written there, or may have been by generations that are gone, and these are emptied in the other one too: a miss is always
-// safe, and nothing is merged by clocks.
+// A node that reaches no quorum for some seconds starts a *branch*: the log continues from its last entry, with this
+// node as the only voter. Among nodes that reach each other, the one with the most entries starts it, and the others
+// follow. When two branches meet, one ends, and its nodes discard their items and join the other. They first report the
+// slices that were written in their branch, or may have been by generations that are gone. The surviving branch empties
+// these too: a miss is always safe, and nothing is merged by clocks.
 //
 // A node that has paused, or starts, does not know whether the others have gone on without it. Before it serves, each
 // of them has named its branch, or has been silent for as long as it takes to begin one. So does who hears a node again
@@ -171,7 +171,7 @@ extension ClusterLog {
         // After a restart, a quorum of the old voters may meet members that `henge form` has continued without them.
         let hasRestarted = quorumUntil.nanoseconds == 0 && !isBegunHere && raft.newestVoters.contains(id)
         guard mayBranch || hasRestarted, configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
-        // Who serves already is not held up by everybody that comes.
+        // A node that already serves does not wait for each new member.
         let nodes = returned + (leaseGiven.nanoseconds == 0 ? membersOutside : [])
         let open = branching.inquiry?.open ?? []
         if nodes.contains(where: { !open.contains($0) }) { ask(nodes + open.filter { !nodes.contains($0) }, now) }
@@ -207,7 +207,7 @@ extension ClusterLog {
 
     // MARK: Others
 
-    /// Who has heard no majority of its voters for so long goes over to another branch that has one.
+    /// After this long without a quorum, a node joins another branch that has one.
     private static let lonelyMilliseconds: UInt64 = 1000
 
     /// A message of another branch: nothing is taken from it but that it is there.
@@ -271,7 +271,7 @@ extension ClusterLog {
         _ now: Instant,
         _ effects: inout [ClusterLogEffect]
     ) {
-        // Who hears no majority comes by itself.
+        // A node without a quorum joins this branch by itself.
         guard lineage.isLed, let other = lineage.branches.last, branchID != 0, other.branchID != branchID,
             !branching.isOver
         else { return }

@@ -42,8 +42,8 @@ extension ClusterLog {
             to: source,
             &effects
         )
-        // Voters answer no ping of a generation that has ended. Who does may have been cut off with this node, and lost
-        // its vote without knowing: the two would ask each other for ever.
+        // Voters ignore the pings of a fenced generation. A source that still responds may have been cut off with this
+        // node and lost its vote without knowing it. The two would then poll each other forever.
         guard leaseGiven <= now, isInContact(with: source), appliedIndex > 0, snapshot == nil else { return }
         for voter in VoterLists(strangers).current where !isInContact(with: voter) {
             send(.pull(after: appliedIndex, snapshotIndex: 0, snapshotBytes: 0), to: voter, &effects)
@@ -74,7 +74,7 @@ extension ClusterLog {
     mutating func take(_ segment: LogSegment, from voter: NodeID, _ now: Instant) {
         noteContact(voter, now)
         guard segment.previousIndex <= appliedIndex else { return }
-        // Who knows more is asked from now on.
+        // Follow the voter with the longer log from now on.
         if segment.lastIndex > appliedIndex { feed.source = voter }
         for (offset, entry) in segment.entries.enumerated() {
             apply(entry, at: segment.previousIndex + UInt64(offset) + 1, now)

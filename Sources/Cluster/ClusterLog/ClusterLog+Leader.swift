@@ -179,7 +179,7 @@ extension ClusterLog {
         return assignments
     }
 
-    /// Who is to serve what a generation serves, as the ring assigns it. Where one replica is left there is no choice.
+    /// The new primaries of a generation's slices, by the ring. A slice with one replica left needs no choice.
     private func reassignments(of nodeGeneration: NodeGeneration) -> [SliceAssignment] {
         guard let slot = table.slot(of: nodeGeneration) else { return [] }
         return assignments(max: configuration.assignmentsMax) { slice in

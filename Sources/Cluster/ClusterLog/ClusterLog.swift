@@ -337,7 +337,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         return end > 0 && members[end - 1].nodeGeneration.node == node ? members[end - 1] : nil
     }
 
-    /// The members as the choice of voters sees them. Who has not come to this branch of the log could not vote in it.
+    /// The candidates for voters. A member that has not joined this branch of the log cannot vote in it.
     var candidates: [VoterCandidate] {
         members.map { member in
             var candidate = member.candidate
@@ -744,8 +744,8 @@ package struct ClusterLog: ~Copyable, Sendable {
         return LeasePong(number: number, voters: voters, leader: raft.leader)
     }
 
-    /// The lists that this voter's answers name: the newest in its log. Who has begun a log names those already whom it is
-    /// about to have vote, so that no lease rests on it alone, and none has to run out before they do.
+    /// The voter lists that this voter reports: the newest in its log. The founder of a log already reports the voters
+    /// that it is about to add, so that no lease depends on it alone and has to expire before they can vote.
     private mutating func namedVoters(_ now: Instant) -> VoterLists {
         let voters = raft.newestVoters
         guard let foundingUntil else { return voters }

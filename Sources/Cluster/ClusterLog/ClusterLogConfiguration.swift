@@ -16,7 +16,7 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     package var pullMilliseconds: UInt64 = 500
     /// What a node wants recorded of its own generation is asked for again after this time.
     package var retryMilliseconds: UInt64 = 200
-    /// Who hears no quorum for so long goes on without it, in a branch of the log; nil: nobody does.
+    /// After this long without a quorum, a node continues in a branch of the log; nil for never.
     package var branchMilliseconds: UInt64?
     /// Bytes of commands after which a snapshot takes their place. More: fewer writes of the whole table, and a longer
     /// start.

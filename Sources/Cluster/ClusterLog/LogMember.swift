@@ -2,7 +2,7 @@ package import ClusterCore
 import Raft
 import SliceTable
 
-/// A member of the cluster as gossip shows it to the log. Who has left the cluster is none.
+/// A member as gossip reports it to the log. Nodes that have left are not included.
 package struct LogMember: Hashable, Sendable {
     package var nodeGeneration: NodeGeneration
     /// What fails together with the node; empty: the node fails alone.
@@ -53,7 +53,7 @@ package struct DesiredOwners: Hashable, Sendable {
         self.places = places
     }
 
-    /// Who should have a slice, whoever should serve it first. Empty where nobody should have any.
+    /// The desired owners of a slice, starting with the preferred primary. Empty if the ring has no nodes.
     package func owners(of slice: Int) -> [NodeGeneration] {
         places.isEmpty ? [] : places[(slice * width)..<((slice + 1) * width)].map { owners[Int($0)] }
     }

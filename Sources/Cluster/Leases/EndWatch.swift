@@ -4,7 +4,7 @@ import SliceTable
 
 /// The leader's part: it knows when a generation that has ended is over, so that its successors may begin.
 ///
-/// It holds for one term of one leader. Who leads anew begins with an empty one.
+/// It is valid for one term of one leader. A new leader starts with an empty one.
 package struct EndWatch: Sendable {
     private struct End: Sendable {
         var nodeGeneration: NodeGeneration

@@ -1,4 +1,4 @@
-// Who may serve, and when it is certain that somebody may not any more.
+// Serving leases, and when a lease has certainly expired.
 //
 // The problem: a node that is paused or cut off believes that it still serves. Its successor must not begin before that
 // has ended, and cannot ask it.

@@ -3,7 +3,7 @@ package import ClusterCore
 // The start of a datagram on its own, for whoever carries datagrams between the same two nodes and need not repeat it.
 
 extension GossipDatagram {
-    /// Who says a datagram: a node in one of its starts, and its cluster.
+    /// The sender of a datagram: a node, its generation and its cluster.
     package struct Origin: Hashable, Sendable {
         package var clusterTag: UInt64
         package var node: NodeID

@@ -6,7 +6,7 @@ package struct GossipDatagram: Hashable, Sendable {
     package var clusterTag: UInt64
     package var sender: NodeID
     package var senderGeneration: UInt64
-    /// Who is meant; nil where the sender does not know who lives at the address.
+    /// The recipient; nil if the sender does not know which node has the address.
     package var target: NodeID?
     package var message: GossipMessage
     package var entries: [GossipEntry]

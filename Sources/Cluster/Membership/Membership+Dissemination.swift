@@ -58,9 +58,9 @@ struct JoinSettle: Sendable {
 extension Membership {
     /// Own news, or a `down` report of this node: to all at once in a small cluster, by gossip in a large one.
     ///
-    /// `isFarewell`: to all at once in any cluster. Who ends cannot stay for the rounds that gossip takes, and must know
-    /// who has heard it.
-    /// `accuser`: where the news is that this member accuses the other.
+    /// `isFarewell` sends to all members at once, whatever the cluster's size: a stopping node cannot wait for rounds
+    /// of gossip, and must know which members were informed. `accuser` is set if the news is a suspicion by that
+    /// member.
     mutating func tell(
         _ id: NodeID,
         accuser: NodeID? = nil,
@@ -515,7 +515,7 @@ extension Membership {
         for entry in datagram.entries where stage == .joined {
             learn(entry, from: datagram.sender, now: now, effects: &effects)
         }
-        // Who still seeks has no state to tell.
+        // A node that is still looking for its cluster has no state to send.
         let isWhole =
             switch datagram.message {
             case .exchangeRequest(let hash), .exchangeReply(let hash): hash != 0

@@ -15,7 +15,7 @@ package import ClusterCore
 extension Membership {
     /// When silent seeds no longer hold a majority up.
     var formationDeadline: Instant {
-        // Who remembers peers is more probably a late part of a living cluster than of a fresh one.
+        // A node that remembers peers more likely belongs to a running cluster than to a new one.
         let factor: UInt64 = contacts.hasRemembered && !mayResume ? 3 : 1
         return started.advanced(byMilliseconds: configuration.formationPatienceMilliseconds * factor)
     }

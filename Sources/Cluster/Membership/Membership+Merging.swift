@@ -275,7 +275,7 @@ extension Membership {
             worsenHealth(by: 1)
             effects.append(.event(.refutedOwn(word.liveness)))
         }
-        // Who marked this node down has perhaps been marked down itself, by this side of a split.
+        // The member that marked this node down may itself be marked down on this side of a partition.
         tell(own.id, includingDown: word.liveness == .down, now: now)
     }
 
@@ -287,7 +287,7 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        // Who had this node's address has lost its data directory and lives no more.
+        // A record with this node's address is a predecessor that lost its data directory, so it is no conflict.
         guard record.name == own.name, record.isLiving, record.cluster != own.cluster else { return }
         let otherIsSettled = record.lifecycle != .joining
         let ownIsSettled = own.lifecycle != .joining

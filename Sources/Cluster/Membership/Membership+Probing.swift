@@ -58,7 +58,8 @@ extension Membership {
         return Array(livingOthers.shuffled(using: &random).prefix(count))
     }
 
-    /// Who could confirm an accusation: all that are well, this node included, but for the first accuser.
+    /// The number of members that could confirm a suspicion: all live ones, including this node, except the first
+    /// accuser.
     var opinionCount: Int { aliveCount - 1 }
 
     func deadline(of suspicion: Suspicion, opinions: Int) -> Instant {

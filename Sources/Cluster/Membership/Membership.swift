@@ -1,4 +1,4 @@
-// Who is in the cluster, and who is well.
+// Cluster membership and failure detection.
 //
 // The problem: every node must know every other, must notice within seconds that one died, must not be talked into
 // that by a sick third, and must find the same answer as all others, with no node in charge. Heartbeats from all to all

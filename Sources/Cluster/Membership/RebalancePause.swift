@@ -2,10 +2,10 @@ package import ClusterCore
 
 // The pause of removals from the ring.
 //
-// One member that goes down is one that died: its slices are copied elsewhere. Where many go at once, it is more
-// probably a switch, or this node's own link, or its own processor; to copy what they had would load those who are left
-// with work that is in vain when they come back. So the ring waits longer for them. Who is the primary of a slice now
-// does not depend on that: replicas that can prove themselves take over as always.
+// A single member that goes down has probably died, so its slices are re-replicated. If many go down at once, the
+// likelier cause is a switch, or this node's own link or CPU. Re-replication would then load the remaining nodes with
+// work that is wasted when the others return, so the ring waits longer. Failover does not wait: in-sync replicas take
+// over as usual.
 
 /// Whether removals from the ring wait, and until when. An operator's own word (drain, forget, a stop) is no removal
 /// that waits.

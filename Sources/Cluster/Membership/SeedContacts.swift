@@ -33,7 +33,7 @@ struct SeedContact: Sendable {
     var backoffMilliseconds: UInt64
     var answer: SeedAnswer?
     var foreignCluster: String?
-    /// Who answered there as a member since this node is one.
+    /// The member that has responded at this address since this node joined.
     var memberName: String?
 }
 

@@ -1,7 +1,7 @@
 package import ClusterCore
 
-// How entries and what is made of them travel and lie on disk. Integers are little-endian. Who reads checks every length
-// before it is used; what does not fit is an error. Framing, checksums and encryption are the carrier's.
+// The wire and disk format of log entries. Integers are little-endian. The decoder checks every length before it is
+// used, and throws if it does not fit. The transport adds framing, checksums and encryption.
 
 /// Indices and terms above this come from no honest node: counting on from here overflows nowhere.
 let countedMax = UInt64.max >> 2

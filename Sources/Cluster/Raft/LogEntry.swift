@@ -7,7 +7,7 @@ package struct LogEntry: Hashable, Sendable {
         case leaderStart
         /// What the owner of the log wants to have recorded.
         case command([UInt8])
-        /// Who votes, from the moment on at which a node has the entry, committed or not.
+        /// New voter lists. They apply as soon as a node has the entry, committed or not.
         case voters(VoterLists)
     }
 

@@ -24,7 +24,7 @@ struct Leader: Sendable {
     /// All that follow, sorted by id.
     var followers: [FollowerProgress] = []
     var nextHeartbeat: Instant
-    /// Who is to take over, and when this is given up.
+    /// The target of a leadership transfer, and when the attempt is abandoned.
     var successor: (id: NodeID, deadline: Instant)?
     /// No sooner is the disk's lateness acted on again.
     var nextDiskCheck: Instant
@@ -87,7 +87,7 @@ extension Raft {
         if let successor = leader.successor, successor.deadline <= now {
             leader.successor = nil
             role = .leader(leader)
-            // Who cannot stay makes room, though nobody took over.
+            // A leader that cannot continue steps down, even though the transfer failed.
             let isTooSlow = isDiskLate(now) && (!allowsForSlowDisks || fasterVoter(leader, now: now) != nil)
             if disk.hasFailed || isTooSlow || isRemoved {
                 follow(nil, now: now)
@@ -118,7 +118,7 @@ extension Raft {
         return faster.max { $0.storedIndex < $1.storedIndex }?.id
     }
 
-    /// Names the last entry to all. Who lacks it says so, and gets what it lacks.
+    /// Sends the position of the last entry to all followers. One that lacks it rejects the heartbeat and is caught up.
     private mutating func sendHeartbeats(_ now: Instant, effects: inout [RaftEffect]) {
         guard case .leader(var leader) = role, leader.nextHeartbeat <= now else { return }
         leader.nextHeartbeat = now.advanced(byMilliseconds: configuration.heartbeatMilliseconds)
@@ -224,7 +224,7 @@ extension Raft {
     mutating func receiveMismatch(hint: UInt64, from sender: NodeID, now: Instant, effects: inout [RaftEffect]) {
         let last = log.lastIndex
         note(answerOf: sender, now: now, effects: &effects) { follower in
-            // Who lacks what it had on disk began anew. To believe a late message does no harm: it is sent that again.
+            // A follower that lacks entries it had stored has lost its log. A delayed message only causes a resend.
             follower.storedIndex = min(follower.storedIndex, hint)
             follower.nextIndex = min(hint, last) + 1
             follower.sentIndex = nil

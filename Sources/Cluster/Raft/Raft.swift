@@ -105,7 +105,7 @@ package struct Raft: Sendable {
         self.disk = DiskProgress(ballot: stored.ballot, storedIndex: stored.segment.lastIndex)
         self.commitIndex = stored.snapshot.index
         self.electionDeadline = now
-        // Who votes alone waits for nobody.
+        // A sole voter needs no election timeout.
         if newestVoters.all != [id] { resetElectionDeadline(now) }
     }
 
@@ -188,9 +188,8 @@ package struct Raft: Sendable {
         }
     }
 
-    /// Whether it may stand for election by its own log. Who is left out of the newest list may, until that list is
-    /// known to be committed: the new voters may lack the entry that makes them so, and cannot win without it (section
-    /// 4.2.2).
+    /// Whether this node's log lets it stand for election. A node that the newest list omits may stand until that list
+    /// is known to be committed: the new voters may lack that entry, and cannot win without it (section 4.2.2).
     package var mayLead: Bool { mayVote && log.voters(since: commitIndex, contain: id) }
 
     /// Whether its vote counts, if it has one: its disk works, and holds all that it ever said.
@@ -237,7 +236,7 @@ package struct Raft: Sendable {
     ) -> Bool {
         if case .proposal = message.content { return true }
         if case .voteRequest(let request) = message.content, !request.isHandoff, hearsLeader(now) {
-            // Who was cut off for a while must not unseat a leader that all others hear.
+            // A node that was cut off must not depose a leader that all others still reach.
             return false
         }
         if message.term > term {

@@ -2,8 +2,8 @@
 package struct RaftConfiguration: Hashable, Sendable {
     /// The leader is heard so often. Shorter: more messages, and room for shorter election timeouts.
     package var heartbeatMilliseconds: UInt64 = 50
-    /// Who has not heard the leader for a time between these two asks for votes; drawn anew each time, so that two
-    /// seldom ask at once. The least must be some heartbeats.
+    /// The election timeout is drawn anew each time between this value and the next, so that two voters rarely stand at
+    /// once. The minimum must span several heartbeats.
     package var electionTimeoutLeastMilliseconds: UInt64 = 150
     /// A leader that a majority has not answered for this time steps down.
     package var electionTimeoutMostMilliseconds: UInt64 = 300

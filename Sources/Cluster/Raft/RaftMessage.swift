@@ -25,7 +25,7 @@ package struct RaftMessage: Hashable, Sendable {
         case snapshotReceived(index: UInt64, bytes: UInt64)
         /// The leader hands off: the receiver stands for election at once.
         case standForElection
-        /// A command for the leader. Who is not the leader passes it on, unless it was passed on already.
+        /// A command for the leader. A follower forwards it, unless it was forwarded already.
         case proposal([UInt8], isPassedOn: Bool)
     }
 }

@@ -34,7 +34,7 @@ package struct StoredLog: Hashable, Sendable {
         self.segment = LogSegment(previousIndex: snapshot.index, previousTerm: snapshot.term)
     }
 
-    /// What the disk holds once a write, or a beginning of one, has reached it. Who reads a journal applies its parts.
+    /// Applies a complete or partial write that has reached the disk. Reading a journal applies its records in order.
     package mutating func apply(_ write: LogWrite) {
         if let ballot = write.ballot { self.ballot = ballot }
         if let snapshot = write.snapshot {

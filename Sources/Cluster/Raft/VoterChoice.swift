@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A member of the cluster as the choice of voters sees it. Who has left the cluster is none.
+/// A member that could become a voter. Nodes that have left are not included.
 package struct VoterCandidate: Hashable, Sendable {
     package var id: NodeID
     /// What fails together with the node (a rack, a site); empty: the node fails alone.
@@ -18,7 +18,7 @@ package struct VoterCandidate: Hashable, Sendable {
     }
 }
 
-/// Who is to vote: one, three or five nodes. An even number survives no more failures than the odd one below it.
+/// Chooses one, three or five voters. An even number tolerates no more failures than the odd number below it.
 package enum VoterChoice {
     package static let votersMax = 5
 

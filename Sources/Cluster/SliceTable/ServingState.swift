@@ -75,12 +75,12 @@ package struct ServingState: Hashable, Sendable {
         let row = view.row
         if let proposal, row.revision > proposal.knownIndex { self.proposal = nil }
         if view.own == nil { proposal = nil }
-        // Who gets the slice back before it has released it has served all the time, and serves on.
+        // A node that regains the slice before releasing it has served without a gap, and continues.
         if servingEpoch > 0 { servingEpoch = view.isPrimary ? row.epoch : view.isPrevious ? servingEpoch : 0 }
         if ownEpoch != row.epoch || !view.isPrimary { equalReplicas = SlotSet() }
         guard row.emptyEpoch > emptyEpoch else { return false }
         emptyEpoch = row.emptyEpoch
-        // Whoever served what is thrown away has released the slice with that.
+        // Discarding the content also releases the slice at its previous primary.
         if view.isPrevious { releasedEpoch = row.epoch }
         servingEpoch = 0
         return view.rules.clearsAtEmptyStart
@@ -129,8 +129,8 @@ package struct ServingState: Hashable, Sendable {
 
     // MARK: Serving
 
-    /// Whom an answer waits for: every replica in the table, and one whose `add` may be recorded. Who is to be dropped
-    /// counts until that is applied.
+    /// The replicas that a reply waits for: all in the table, and one whose `add` may be committed. A replica that is
+    /// being dropped counts until the `drop` is applied.
     package func awaitedReplicas(_ view: SliceView) -> SlotSet {
         var result = view.row.inSync
         if let own = view.own { result.remove(own) }

@@ -98,7 +98,7 @@ package struct SliceKeeper: Sendable {
 
     /// What a node knows beside the log when it decides.
     package struct Situation {
-        /// Who should have the slice by the ring, whoever should serve it first.
+        /// The desired owners of the slice, starting with the preferred primary.
         package var owners: SlotList
         package var hasLease: Bool
         /// Whether answers wait for replicas.

@@ -3,7 +3,7 @@ package import ClusterCore
 /// Slices of which nobody in a branch of the log can tell whether they were written there, since those who had them are
 /// gone.
 package struct SliceLoss: Hashable, Sendable {
-    /// Who had every write. If one of them lives in the other branch, nothing was written without it.
+    /// The in-sync replicas. If one of them is alive in the other branch, nothing was written without it.
     package var nodeGenerations: [NodeGeneration]
     package var slices: [Range<Int>]
 

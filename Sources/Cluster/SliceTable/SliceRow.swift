@@ -12,9 +12,9 @@ package struct SliceRow: Hashable, Sendable {
     package internal(set) var emptyIndex: UInt64 = 0
     /// The last end of a generation that may have served the slice then, by number; 0 where there was none.
     package internal(set) var endNumber: UInt32 = 0
-    /// Who is to serve. Where there are no replicas, the slice waits for this node's next generation, or for an empty start.
+    /// The primary. Without in-sync replicas, the slice waits for this node's next generation, or for an empty start.
     package internal(set) var primary: NodeSlot?
-    /// Who served before and may not have released the slice.
+    /// The previous primary, which may not have released the slice yet.
     package internal(set) var previous: NodeSlot?
     /// Whose end took the last replica.
     package internal(set) var lostSlot: NodeSlot = 0

@@ -1,7 +1,7 @@
 package import ClusterCore
 
-// The whole table as the state of a snapshot: half a megabyte. Whoever reads it checks that rows name nodes that are
-// there, since later entries rely on it.
+// The whole table as the state of a snapshot, about half a megabyte. The decoder checks that rows name existing nodes,
+// because later entries rely on that.
 
 extension SliceTable {
     /// The first byte: the layout of a table without a profile, which programs of cluster version 1 can read.
