@@ -151,7 +151,8 @@ package struct AdminRouter: Sendable {
         switch admission {
         case .admitted(let who):
             change.who = who
-            // Whoever comes by the socket is trusted with everything, so with a name too: many are root, or nobody here.
+            // A caller on the admin socket is fully trusted, and so is the name that it sends. Its uid often identifies
+            // no person.
             if case .socket = request.origin, let sender = request.sender { change.who += " (\(sender.prefix(63)))" }
             call.caller = "\(change.who) from \(change.from)"
             let response = await answer(call)

@@ -330,7 +330,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
     @Reported package var bytes: Int
     /// What keeps it from going on, or why it failed; nil where nothing does.
     package var blocked: String?
-    /// Who began it, from where, and at which node. This and what follows is nil from nodes that do not tell.
+    /// The operator, address and node that started the task. Older nodes omit this field and the following ones.
     package var by: String?
     /// By the clock of the node that it is about.
     package var startedUnixMilliseconds: UInt64?
@@ -394,9 +394,9 @@ package struct TaskList: Codable, Hashable, Sendable {
     }
 }
 
-/// Who is a member after an operator's word: the answer to `POST /v1/forget` and `POST /v1/form`.
+/// The members after the change: the response to `POST /v1/forget` and `POST /v1/form`.
 package struct MembersReport: Codable, Hashable, Sendable {
-    /// Who was forgotten, as it was named in the request, or who formed the cluster.
+    /// The forgotten member as the request named it, or the node that bootstrapped the cluster.
     package var node: String
     /// The names of all members now, sorted.
     @Reported package var members: [String]
@@ -407,7 +407,7 @@ package struct MembersReport: Codable, Hashable, Sendable {
     }
 }
 
-/// Who takes members that are down out of the ring again: the answer to `POST /v1/brake/release`.
+/// The members that have resumed rebalancing: the response to `POST /v1/brake/release`.
 package struct ResumptionReport: Codable, Hashable, Sendable {
     /// The names of members that were told, sorted.
     @Reported package var told: [String]

@@ -12,7 +12,7 @@ struct Contacts: Sendable {
     /// How long one node may take, in milliseconds; then the next one is asked.
     private static let lookMilliseconds = 2000
 
-    /// Who answered last, and is asked first: a node that hangs is waited for once.
+    /// The node that responded last. It is asked first, so a node that hangs causes only one wait.
     private(set) var current: Candidate
     /// Living members but the given node, those that drain last.
     private(set) var others: [Candidate] = []

@@ -4,11 +4,10 @@ package import Settings
 
 // The command line.
 //
-// One program: `serve` runs a node, everything else asks a running one over its admin port, which curl could do as
-// well. Commands parse with swift-argument-parser and then run in a `CommandContext`, which is all they see of the
-// world, so that tests run them whole. Whoever waits for something asks the cluster, never the connection: a task ends
-// by what the cluster says of it (`DrainFollower`), and a command that is interrupted leaves it running.
-// No command judges: the health, previews and rates are the node's, and here they are only fitted to the terminal.
+// `serve` runs a node, and the admin commands call the admin API of a running one. Commands are parsed with
+// swift-argument-parser and do all I/O through a `CommandContext`, so tests can run them whole. A command that waits
+// for a task polls the cluster (`DrainFollower`), so the task outlasts a lost connection or an interrupted command. The
+// node computes health, previews and rates; commands only format them for the terminal.
 
 /// The program `henge`, but for the node itself, which the context's `start` runs.
 package enum HengeProgram {
