@@ -83,6 +83,6 @@ package struct KeyPlacement: Sendable {
     package var successors: [String]
     /// Replicas that have every acknowledged write, the primary's own included.
     package var inSync: Int
-    /// Who is to have a replica by the ring, and has none that counts.
+    /// The desired owners that are not in sync yet.
     package var resyncing: [String]
 }

@@ -6,7 +6,7 @@ package import PeerProtocol
 
 // Admin requests: orders and questions for this node or another, forget, force bootstrap, and the end of a rebalance pause.
 
-/// Who was told that removals from the ring wait no longer.
+/// The members that were notified of the end of a rebalance pause.
 package struct RebalanceResumption: Hashable, Sendable {
     /// The names of members that were told, this node's own included, sorted.
     package var told: [String] = []

@@ -37,7 +37,7 @@ extension ControlPlane {
         return .accepted
     }
 
-    /// This node's drain has begun or ended. Whoever ordered that hears of it before the reply, and so knows the task.
+    /// Announces the start or end of this node's drain before the reply is sent, so that the requester knows the task.
     private mutating func announceDrain(_ event: ControlEvent, _ call: inout ControlCall) {
         call.effects.append(.log(event))
         noteDrains(&call)

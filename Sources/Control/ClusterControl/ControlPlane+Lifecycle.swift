@@ -160,9 +160,9 @@ extension ControlPlane {
     /// there: what is acknowledged in a cluster's first second would else be lost with one node, or nobody could serve it.
     /// Later on, a missing replica is no reason to turn clients away.
     ///
-    /// Who formed the cluster looks at all slices; who comes to it, at what it serves: others may be under-replicated for
-    /// reasons that do not concern it. Owners that are away are not waited for, and nobody for longer than absent
-    /// replicas are before they are made elsewhere.
+    /// The node that bootstrapped the cluster checks all slices. A node that joins checks only those that it serves,
+    /// because others may be under-replicated for unrelated reasons. It does not wait for absent owners, and never for
+    /// longer than the re-replication delay.
     private mutating func awaitReplicas(_ now: Now) {
         guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant,
             publisher.sliceCount(of: .none) == 0,

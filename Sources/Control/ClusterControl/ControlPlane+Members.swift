@@ -7,7 +7,7 @@ import PeerProtocol
 import Raft
 import SliceTable
 
-// Who is there, who should own what, and what of it the workers are told.
+// The member list, the desired placement, and the topology that is published to the workers.
 
 extension ControlPlane {
     /// The member list changed: numbers, voters and ring follow.
@@ -153,7 +153,7 @@ extension ControlPlane {
         var found: [RebalancePause.Trouble] = []
         for (member, number) in zip(ring.members, ring.numbers) {
             let index = Int(number.value)
-            // Who said that it stops goes by its own word.
+            // A member that has announced its stop is not counted as failed.
             guard index != PeerTable.ownIndex, !peers[index].isGone, !peers[index].isStopping,
                 let record = membership.record(of: member.id), record.lifecycle == .up,
                 record.liveness == .suspect || record.liveness == .down

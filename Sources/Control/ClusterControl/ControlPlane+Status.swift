@@ -144,7 +144,7 @@ extension ControlPlane {
             case .itself, .seeking, .joined: break
             }
         }
-        // Who is not in the list can only join.
+        // A node that is not a seed can only join.
         var text =
             seeking.majority > 0
             ? "waiting for seeds: \(seeking.agreeing) of the \(seeking.majority) needed to bootstrap agree"

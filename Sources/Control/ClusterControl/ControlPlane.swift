@@ -363,7 +363,7 @@ package struct ControlPlane: ~Copyable {
         if !configuration.replication.rules.needsLease, wasValid || until > call.now.instant {
             until = .distantFuture
         }
-        // Whoever asks whether an answer was given under a lease must see that there was one.
+        // Keep the end of an expired lease, so that a later check still sees which replies it covered.
         if until <= call.now.instant { until = min(leaseUntil, call.now.instant) }
         guard until != leaseUntil else { return }
         // A lease that ended and comes back is told apart from one that was prolonged.

@@ -3,7 +3,7 @@ import ClusterLog
 import HashRing
 import Membership
 
-/// Who should have each slice: the ring of the members, made anew at a pace, with a pause of removals.
+/// The desired placement: the ring of the members, recomputed at a limited rate and subject to the rebalance pause.
 struct DesiredRing: Sendable {
     enum Change: Equatable {
         case none

@@ -75,7 +75,7 @@ struct KeyExchange: Sendable {
         return store(ring)
     }
 
-    /// Who would lose touch by a change that is not forced.
+    /// Refuses an unforced change that would cut members off.
     private func objection(to change: KeyRingChange, _ ring: KeyRing, _ view: KeyRingView) -> AdminRefusal? {
         switch change {
         case .install, .use(_, isForced: true), .remove(_, isForced: true): return nil
