@@ -8,7 +8,7 @@ package struct GuessCounter: Sendable {
     /// Of how many places guesses are remembered; beyond it the oldest are forgotten.
     package static let placesMax = 4096
 
-    /// Whoever shares an address, or is on this host.
+    /// The source of a guess: a remote address, or this host.
     package enum Guesser: Hashable, Sendable {
         case here
         case address(IPAddress)
@@ -16,7 +16,7 @@ package struct GuessCounter: Sendable {
         package init(_ address: IPAddress?) {
             switch address {
             case nil: self = .here
-            // Whoever has an IPv6 address has 2^64 of them.
+            // One IPv6 host controls a whole /64.
             case .v6(let high, _)?: self = .address(.v6(high, 0))
             case let address?: self = .address(address)
             }

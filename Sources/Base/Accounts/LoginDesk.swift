@@ -127,8 +127,8 @@ package struct LoginDesk: Sendable {
         )
     }
 
-    /// Takes note of a comparison. Whoever else waits with the same name and password has the same answer, and after one wrong
-    /// guess too many all of that user, or of all users, at that address are refused.
+    /// Records the result of a comparison, which also answers the other logins that wait with the same name and
+    /// password. Past the limit of wrong guesses, that address is refused for this user, or for all users.
     package mutating func finish(_ comparison: Comparison, _ credential: Credential?, now: Instant) -> [Ending] {
         isComparing = false
         // The file may have changed meanwhile.

@@ -1,6 +1,6 @@
 import ClusterCore
 
-// Who may use the cache, and what of it.
+// Client users and their permissions.
 //
 // A users file is the same on all nodes, and a line of it is a credential:
 //
@@ -91,7 +91,7 @@ package struct UsersError: Error, Hashable, CustomStringConvertible {
 
 /// What a users file says.
 package struct Users: Hashable, Sendable {
-    /// Who is whoever has not logged in, where there is such a user.
+    /// The user of clients that have not logged in, if the file defines it.
     package static let defaultName = "default"
     /// The longest name of a user or a tenant, in bytes.
     package static let nameBytesMax = 64
@@ -188,10 +188,11 @@ package struct Users: Hashable, Sendable {
         (places[name] ?? []).map { credentials[$0] }.filter { $0.password != nil }
     }
 
-    /// Who is whoever has not logged in; nil: nobody is let in without.
+    /// The credential of clients that have not logged in; nil if a login is required.
     package var fallback: Credential? { self[Self.defaultName].map { Credential(user: $0, password: nil) } }
 
-    /// Whether somebody who came by this credential may stay. Who came without a password may as long as the user is the same.
+    /// Whether a session with this credential is still valid. One without a password is valid while its user is
+    /// unchanged.
     package func admits(_ credential: Credential) -> Bool {
         guard let known = places[credential.user.name] else { return false }
         return known.contains { place in

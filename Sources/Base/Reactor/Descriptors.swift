@@ -9,7 +9,7 @@ package enum Descriptors {
         guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 0 }
         let target = rlim_t(clamping: wanted)
         guard limit.rlim_cur < target else { return Int(clamping: limit.rlim_cur) }
-        // Who may raise the hard limit (root) gets it too.
+        // Try to raise the hard limit too, which only root may do.
         var raised = rlimit(rlim_cur: target, rlim_max: max(limit.rlim_max, target))
         if setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &raised) == 0 { return wanted }
         raised = rlimit(rlim_cur: min(limit.rlim_max, target), rlim_max: limit.rlim_max)

@@ -50,7 +50,7 @@ public struct Ready: OptionSet, Sendable {
     public static var peerClosed: Ready { Ready(rawValue: 0x2000) }
 }
 
-/// Whoever owns a descriptor that a loop watches.
+/// The owner of a descriptor that a loop watches.
 ///
 /// A class and not a protocol: a call through its table needs no reference to be counted.
 open class EventHandler {
