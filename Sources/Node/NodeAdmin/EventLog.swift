@@ -75,7 +75,7 @@ package final class EventLog: Sendable {
         case .seeking(let text): logger.notice("not part of a cluster yet", metadata: ["reason": "\(text)"])
         case .leaseGained: logger.info("serving lease acquired")
         case .leaseLost:
-            // Whoever starts, stops or drains gives it up.
+            // A node gives up its lease on purpose when it starts, stops or drains.
             if isSettled.load(ordering: .relaxed) {
                 logger.warning("serving lease lost: no quorum")
             } else {

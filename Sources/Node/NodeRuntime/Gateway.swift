@@ -4,7 +4,7 @@ import Membership
 package import Reactor
 import Synchronization
 
-/// Whoever runs a gateway hears of it here, from the control thread.
+/// Receives a gateway's events on the control thread.
 package protocol GatewayObserver: AnyObject, Sendable {
     func log(_ event: NodeEvent)
     /// - Parameter lastFailure: why the last attempt to reach a node failed.

@@ -10,7 +10,7 @@ import Reactor
 // lost like a datagram; membership repeats what matters. Every frame says the sender's cluster endpoint, by which the
 // receiver knows it, and on whose connection it answers.
 
-/// Whoever takes datagrams that came on a stream.
+/// Receives the datagrams that arrive on a stream.
 protocol GossipStreamOwner: AnyObject {
     var loop: EventLoop { get }
     var shared: SharedState { get }

@@ -9,7 +9,7 @@ package import PeerProtocol
 package import Reactor
 import Synchronization
 
-/// Whoever runs a node hears of it here, from the control thread.
+/// Receives a node's events on the control thread.
 package protocol NodeObserver: AnyObject, Sendable {
     func log(_ event: NodeEvent)
     func clientsOpened()

@@ -80,7 +80,7 @@ package final class SharedState: Sendable {
     /// Of so many addresses and causes at most the log says that they were refused.
     static let refusalsSaidMax = 256
 
-    /// Who tells what became of a request: where a member's worker waits, the one that has the connection with it.
+    /// The worker that sends a request's result. For a forwarded request, it owns the connection to the sender.
     func worker(for origin: Origin) -> Int { Int(origin.worker) % workers.count }
 
     init(

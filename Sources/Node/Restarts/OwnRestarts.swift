@@ -11,7 +11,7 @@ import Synchronization
 package final class OwnRestarts: Sendable {
     /// The step of a task during the preflight.
     static let checking = "checking the new program"
-    /// Whoever waits for the preflight must get the answer from this process.
+    /// Lets this process send the result of the preflight before it is replaced.
     private static let responseDelay = Duration.milliseconds(100)
     private static let pollInterval = Duration.milliseconds(10)
 

@@ -110,7 +110,7 @@ public struct CarriedOut: Hashable, Sendable {
     }
 }
 
-/// Who waits for a write that a replica may answer in the primary's place.
+/// The coordinator of a write, to which a replica may respond in the primary's place.
 package struct Requester: Hashable, Sendable {
     /// Where the cluster log's table has the node that asked.
     package var slot: NodeSlot

@@ -14,8 +14,9 @@ package struct InventoryEntry: Hashable, Sendable {
 
 /// What two nodes say to each other about a slice beside its entries, on any connection.
 package enum SliceMessage: Hashable, Sendable {
-    /// Who serves the slice, or is about to, offers its writes from a watermark on. Who has the same acknowledges that;
-    /// who has not says what it has. With a `size` it replies with `pull`, otherwise with `resyncRequest`.
+    /// The current or next primary offers its writes from a watermark on. A replica with the same watermark
+    /// acknowledges it. Any other reports what it has: with `pull` if there is a `size`, otherwise with
+    /// `resyncRequest`.
     case offer(slice: Int, epoch: UInt32, stream: UInt64, watermark: StreamWatermark, size: SliceSize? = nil)
     /// The offer is taken, and the content is wanted first; `inventory` is what the resyncing replica has of the slice.
     case resyncRequest(slice: Int, stream: UInt64, inventory: [InventoryEntry])

@@ -120,7 +120,7 @@ public struct ItemView {
     /// Seconds since the last access, before this read. The record keeps 24 bits of it: after 194 days it begins anew.
     public func idleSeconds(now: Now) -> UInt32 {
         let seconds = (now.unixSeconds &- lastAccess) & Record.accessMask
-        // Who read it last may have looked at the clock a little later.
+        // The last reader may have read the clock slightly later than this caller.
         return seconds > Record.accessMask - Self.clockSlackSeconds ? 0 : seconds
     }
 

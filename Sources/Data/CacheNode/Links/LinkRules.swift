@@ -32,7 +32,7 @@ package struct LinkRules: Sendable {
     /// How long a member that is gone by gossip may still answer what it was asked: one that left in order has done with
     /// everything, and nobody need wonder whether a write took effect.
     package static let farewellMilliseconds: UInt64 = 300
-    /// Who pauses for so long may have missed that its lease was given back.
+    /// A node that pauses for this long may have missed that its lease was given up.
     package static let pauseMilliseconds: UInt64 = 50
 
     /// What the beginning or the end of a connection means.

@@ -4,7 +4,7 @@ import SliceTable
 /// Decides where a shard's slices should be: where the ring puts them or, once this node is stopping, on any node that can
 /// take them.
 struct DesiredPlacement {
-    /// Who should have the slices by the ring; nil where this node has heard of none.
+    /// The desired placement; nil until this node has received one.
     private var desired: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
     /// The node is about to end, and gives away what it has.
     private(set) var isStopping = false
@@ -57,10 +57,10 @@ struct DesiredPlacement {
         return view.row.inSync.contains(own)
     }
 
-    /// Who should have the slice, whoever should serve it first, as the log names them; those who have it, where the log does
-    /// not know all of them yet.
+    /// The desired owners as slots of the log, starting with the preferred primary. Falls back to the current owners
+    /// while the log does not know all desired ones.
     func owners(of slice: Int, _ own: NodeSlot, inSync: SlotSet, _ peers: PeerDirectory) -> SlotList {
-        // Who ends gives the slice to whoever has it already, if anybody does.
+        // A stopping node hands the slice to an in-sync replica, if there is one.
         if isStopping, let nextPrimary = inSync.first(where: { $0 != own && peers[slot: $0].canResync }) {
             return SlotList(first: nextPrimary, inSync.removing(own))
         }

@@ -164,7 +164,7 @@ extension ShardPlane {
                 return
             }
         }
-        // Who asked has been told already.
+        // If the entry names a requester, this replica has responded to it already.
         acknowledge(slice, entry.stream, to: target, isUrgent: entry.requester == nil, &turn)
     }
 

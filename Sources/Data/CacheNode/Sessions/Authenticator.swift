@@ -2,7 +2,7 @@ package import Accounts
 import ClusterCore
 import MemcacheProtocol
 
-// Who a client is.
+// Client authentication.
 //
 // Without a users file everybody may do everything, and none of this costs anything. With one, a client begins as the file's
 // `default`, or as nobody, and becomes somebody by a certificate or a password:
@@ -160,7 +160,7 @@ struct Authenticator: ~Copyable {
 
     /// What became of a login: who it is, or nil.
     mutating func finishLogin(_ id: UInt64, _ credential: Credential?, _ responder: inout Responder) {
-        // Whoever failed to log in does not go on as somebody else.
+        // A failed login also ends the session's previous identity.
         guard let credential, let session = openJobs[id]?.session else {
             responder.metrics.counts.pointee.refusedLogins += 1
             end(id, .needed, &responder.scheduler) { ErrorReplies.write(.authenticationFailure, $1, to: &$0) }
