@@ -47,6 +47,39 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
+    /// The second node has taken over, and its offer to the first has been on its way for 300 ms.
+    private func handOffToNodeWithStalledReplica() throws -> TestCluster {
+        let cluster = try TestCluster.inSync(2)
+        cluster.want([1, 0])
+        cluster.advance(0)
+        #expect(cluster.recordProposals())
+        for message in cluster.take(to: 1) { try cluster.deliver(message) }
+        #expect(cluster.recordProposals() && cluster.serves(1))
+        cluster.pass(300)
+        return cluster
+    }
+
+    private func dropsReplica(_ cluster: TestCluster) -> Bool {
+        cluster.advanceTwice(1)
+        return cluster.look(1) { $0.proposal(of: Keys.slice) }?.kind == .drop
+    }
+
+    @Test func `a replica that stalls after a handoff keeps a slice that nobody writes to`() throws {
+        let cluster = try handOffToNodeWithStalledReplica()
+        #expect(!dropsReplica(cluster))
+        cluster.pass(2000)
+        #expect(dropsReplica(cluster))
+    }
+
+    @Test func `after a handoff a write waits for a busy replica, and not for a silent one`() throws {
+        let cluster = try handOffToNodeWithStalledReplica()
+        #expect(cluster.request(1, .set, keys[0], "a") == .elsewhere(.none))
+        cluster.change(1) { shard, turn in shard.peers.recordProgress(of: PeerNumber(1), turn.now.instant) }
+        #expect(!dropsReplica(cluster))
+        cluster.pass(100)
+        #expect(dropsReplica(cluster))
+    }
+
     @Test func `who goes waits for no owner that is away`() throws {
         let cluster = TestCluster(3)
         cluster.start([0, 1])

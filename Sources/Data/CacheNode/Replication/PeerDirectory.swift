@@ -56,7 +56,7 @@ struct PeerDirectory: Sendable {
     private(set) var recordedProgress = ReplicaProgress()
     private var progress = ReplicaProgress()
     private let writeDeadlineMilliseconds: UInt64
-    private let progressDeadlineMilliseconds: UInt64
+    let progressDeadlineMilliseconds: UInt64
     private let leaseMilliseconds: UInt64
     private let lateMilliseconds: UInt64
 

@@ -75,7 +75,10 @@ extension ShardPlane {
         let level = services.level(local)
         guard level != .none, turn.mayServe else { return .elsewhere(hint(local)) }
         turn.usedLease = true
-        guard level != .reads else { return .elsewhere(.none) }
+        guard level != .reads else {
+            states[local].hasDeferredWrite = true
+            return .elsewhere(.none)
+        }
         guard replies.hasRoom else { return .later }
         if level == .replicated, isShortOfBuffers(turn), mustThrottle(frame, local, hash: hash, turn) {
             counters.throttledRequests += 1
@@ -334,6 +337,7 @@ extension ShardPlane {
     ) -> FlushExecution {
         let local = slice - slices.lowerBound
         let level = services.level(local)
+        if level == .reads { states[local].hasDeferredWrite = true }
         guard level == .alone || level == .replicated, turn.mayServe, replies.hasRoom else {
             return .elsewhere
         }

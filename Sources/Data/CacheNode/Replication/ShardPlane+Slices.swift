@@ -105,6 +105,7 @@ extension ShardPlane {
             waiting = .time
         } else {
             state.pointee.waitsSince = nil
+            state.pointee.hasDeferredWrite = false
         }
         schedule[local] = waiting
     }
@@ -184,9 +185,29 @@ extension ShardPlane {
     ) -> Bool {
         let now = context.now.instant
         var since = state.pointee.answers.first?.since ?? now
-        if let waits = state.pointee.waitsSince { since = min(since, waits) }
+        if let waits = state.pointee.waitsSince, !mayAwaitOffers(state, since: waits, context) {
+            since = min(since, waits)
+        }
         if state.pointee.streams.hasOpenOffer { waiting = .time }
         return peers.isOverdue(since, context)
+    }
+
+    /// Whether a slice that serves reads keeps the replicas that have not accepted its streams yet.
+    ///
+    /// A handoff starts hundreds of streams at once. If a short stall of a replica removed it from all those slices, a
+    /// crash of the new primary would lose them.
+    private mutating func mayAwaitOffers(
+        _ state: UnsafeMutablePointer<SliceState>,
+        since: Instant,
+        _ context: Context
+    ) -> Bool {
+        let waited = context.now.instant.milliseconds(since: since)
+        guard state.pointee.servingEpoch > 0, waited < peers.progressDeadlineMilliseconds else { return false }
+        return state.pointee.awaitedReplicas.allSatisfy { replica in
+            guard let stream = state.pointee.streams.all.first(where: { $0.replica == replica }) else { return false }
+            return stream.isFlowing || !state.pointee.hasDeferredWrite
+                || peers.isProgressing(replica, waited: waited, context)
+        }
     }
 
     private mutating func carryOut(_ step: SliceKeeper.Step, _ slice: Int, _ turn: inout Turn) {

@@ -38,6 +38,8 @@ struct SliceState {
     var earlyOffer: EarlyOffer?
     /// Since when the node waits for replicas before it serves, or before it takes writes.
     var waitsSince: Instant?
+    /// Whether a write was turned away during that wait.
+    var hasDeferredWrite = false
     /// Since when the node serves it, where it does.
     var servingSince = Instant(nanoseconds: 0)
     /// Whether answers wait until a replica that is none any more answers no reads.
