@@ -26,7 +26,7 @@ from typing import Any, Iterator
 from . import bench_compression, bench_disk, bench_misses, bench_overload, bench_sizing, bench_special, memcached
 from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
-from .bench_servers import Pinning, Ports, Server, has_memcached
+from .bench_servers import Pinning, Ports, Server, has_memcached, key_spaces
 from .nodes import ClusterError, size_bytes
 
 SECONDS, ROUNDS = 2.0, 5
@@ -54,20 +54,26 @@ def group(bench: Bench, sides: tuple[Side, Side]) -> Iterator[tuple[Server, Serv
         yield ours, ours if sides[0] == sides[1] else stack.enter_context(bench.start(sides[1]))
 
 
-def arguments_of(bench: Bench, case: Case) -> list[object]:
+def keys_of(bench: Bench, case: Case, server: Server) -> int:
+    """The number of keys in each of the server's key spaces."""
+    return bench.scaled(case.keys) // len(key_spaces(server))
+
+
+def arguments_of(bench: Bench, case: Case, server: Server) -> list[object]:
     return [
         *("--connections", CONNECTIONS, "--depth", case.depth, "--get-share", case.get_share),
         *("--keys-per-get", case.keys_per_get, "--value-size", case.value_bytes),
-        *(("--keys", REFILL_KEYS, "--look-aside") if case.refills else ("--keys", bench.scaled(case.keys))),
+        *(("--keys", REFILL_KEYS, "--look-aside") if case.refills else ("--keys", keys_of(bench, case, server))),
     ]
 
 
 def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[str, Any]:
     """Both sides in turn, `bench.rounds` times."""
     sides = [(server, side.wire) for server, side in zip(servers, case.sides)]
-    fill = ("--keys", bench.scaled(case.keys), "--value-size", case.value_bytes, "--depth", 4)
     for server, wire in sides:
-        bench.generate(server, "fill", *fill, wire=wire, watch=False)
+        fill = ("--keys", keys_of(bench, case, server), "--value-size", case.value_bytes, "--depth", 4)
+        for part in key_spaces(server):
+            bench.generate(part, "fill", *fill, wire=wire, watch=False)
     turns = max(1, round(bench.seconds / TURN_SECONDS))
     seconds = bench.seconds / turns
     rounds: list[list[dict[str, Any]]] = []
@@ -76,7 +82,7 @@ def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[st
         for turn in range(turns):
             for (server, wire), results in zip(sides, done):
                 length = ("--warm-up", seconds / 10, "--seconds", seconds, "--seed", number * turns + turn + 1)
-                result = bench.generate(server, "closed", *arguments_of(bench, case), *length, wire=wire)
+                result = bench.generate(server, "closed", *arguments_of(bench, case, server), *length, wire=wire)
                 if case.refills and result["hits"] > 0.1 * result["gets"]:
                     raise ClusterError(f"{case.name}: {result['hits']} of {result['gets']} gets hit; use fewer rounds")
                 if case.get_share == 1.0 and not case.refills and result["misses"]:

@@ -102,6 +102,9 @@ CASES = [
     Case("tenant-get-1", Side("henge-tenant"), HENGE, goal=at_most(1.05)),
     Case("unix-get-1", Side("henge-unix"), goal=at_most(0.50)),
     Case("workers-2", Side("henge-workers-2"), Side("memcached-threads-2"), get_share=0.9),
+    Case("pool-mixed", Side("henge-3-r1"), Side("pool"), get_share=0.9),
+    Case("pool-set", Side("henge-3-r1"), Side("pool"), get_share=0.0),
+    Case("pool-get-64k", Side("henge-3-r1"), Side("pool"), value_bytes=65_536, keys=2_000),
     Case("cluster-3-r0", Side("henge-3-r0"), Side("nutcracker"), get_share=0.9, goal=at_most(0.55)),
     Case("cluster-3-r0-16", Side("henge-3-r0"), Side("nutcracker"), get_share=0.9, depth=16, goal=Goal(0.19, 0.30)),
     Case("cluster-3-r1", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
@@ -159,7 +162,7 @@ DISK = {
     "disk-crash": "the time until a node with a million items on disk is in sync after a crash; three nodes",
 }
 # Names that stand for several cases.
-GROUPS = {"disk": ["disk-get-1", *DISK]}
+GROUPS = {"disk": ["disk-get-1", *DISK], "pool": ["pool-mixed", "pool-set", "pool-get-64k"]}
 
 # Three nodes with one replica, each case by a function of `bench_overload`; --memory, --workers and --encrypted apply.
 OVERLOAD = {
@@ -200,6 +203,9 @@ DESCRIPTIONS = {
     "tls-get-4k-1": "get by TLS, one in flight, 4096 bytes",
     "tenant-get-1": "get of a client that has logged in and belongs to a tenant; beside no users file",
     "unix-get-1": "get by a unix socket, one in flight; beside memcached by TCP",
+    "pool-mixed": "three nodes with one replica, 9 gets to 1 set; beside three memcacheds without a proxy",
+    "pool-set": "the same, sets alone",
+    "pool-get-64k": "the same, gets of 64 KB",
     "cluster-3-r0": "three nodes without replicas, any node asked; beside nutcracker and three memcacheds",
     "cluster-3-r0-16": "the same, 16 in flight",
     "cluster-3-r1": "three nodes with one replica, any node asked; beside nutcracker and three memcacheds",

@@ -377,6 +377,44 @@ class MemcachedByTLS(Memcached):
         return [f"tls:{address}" for address in super().addresses]
 
 
+class Pool:
+    """Three memcached servers whose clients spread the keys themselves.
+
+    The generator does not hash. Instead each server has a key space of its own, a third as large, so that every
+    request arrives at the server that holds its item.
+    """
+
+    name = "3 memcached"
+    login = None
+
+    def __init__(self, numbers: Ports):
+        self._stack = contextlib.ExitStack()
+        self.members = [Memcached(numbers) for _ in range(3)]
+
+    def __enter__(self) -> Pool:
+        with contextlib.ExitStack() as stack:
+            for member in self.members:
+                stack.enter_context(member)
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    @property
+    def addresses(self) -> list[str]:
+        return [address for member in self.members for address in member.addresses]
+
+    @property
+    def pids(self) -> list[int]:
+        return [pid for member in self.members for pid in member.pids]
+
+
+def key_spaces(server: Server) -> list[Server]:
+    """The parts of a server that must be filled separately."""
+    return [*server.members] if isinstance(server, Pool) else [server]
+
+
 class Nutcracker:
     """nutcracker before three memcacheds; its time is that of all four processes."""
 
@@ -468,6 +506,7 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "memcached": lambda _, numbers: Memcached(numbers),
     "memcached-tls": lambda _, numbers: MemcachedByTLS(numbers),
     "memcached-threads-2": lambda _, numbers: Memcached(numbers, threads=2),
+    "pool": lambda _, numbers: Pool(numbers),
     "nutcracker": lambda _, numbers: Nutcracker(numbers),
 }
 
