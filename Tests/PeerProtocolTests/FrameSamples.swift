@@ -232,6 +232,17 @@ enum FrameSamples {
         var evictions = ByteBuffer()
         EvictionsFrame.append(hashes.map { InventoryEntry(hash: $0, version: ~$0) }[...], to: &evictions)
         all.append(evictions.array())
+        for step in [RepairFrame.Step.request, .found, .lacking] {
+            var repair = ByteBuffer()
+            RepairFrame(step, stream: 7, InventoryEntry(hash: 8, version: 9)).append(to: &repair) { buffer in
+                guard step == .found else { return }
+                Array("key".utf8).withUnsafeBytes { bytes in
+                    WireItem(version: 9, unique: 9, expiry: 0, flags: 1, isTombstone: false, key: bytes, value: bytes)
+                        .append(to: &buffer)
+                }
+            }
+            all.append(repair.array())
+        }
         var question = ByteBuffer()
         var update = ByteBuffer()
         TopologyRequest(knownVersion: random.next()).append(to: &question)
@@ -394,6 +405,9 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
         let frame = try AccessesFrame(body)
         let hashes = (0..<frame.count).map { frame[$0] }
         AccessesFrame.append(hashes[...], to: &buffer)
+    case .repair:
+        let frame = try RepairFrame(body)
+        frame.append(to: &buffer) { frame.item?.append(to: &$0) }
     case .evictions:
         let frame = try EvictionsFrame(body)
         EvictionsFrame.append((0..<frame.count).map { frame[$0] }[...], to: &buffer)

@@ -120,6 +120,10 @@ package struct ReplicationRules: RuleSet {
     package var returnsDiskWrites = true
     /// The other nodes of a slice hear of an item whose record is unreadable.
     package var reportsUnreadableItems = true
+    /// An item that a disk has lost keeps its stub, and is fetched from another node of its slice.
+    package var repairsLostItems = true
+    /// That happens without a request for it, too.
+    package var repairsInBackground = true
     /// An item is not demoted while another key has its hash.
     package var stubsHaveUniqueHashes = true
     /// A slice's count includes its items on disk.

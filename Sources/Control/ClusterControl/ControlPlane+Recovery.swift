@@ -32,6 +32,12 @@ extension ControlPlane {
     /// The index of the last applied entry that has started a slice empty.
     package func emptyIndex(of slice: Int) -> UInt64 { log.table[slice].emptyIndex }
 
+    /// Whether the applied log lists a generation among the nodes that have a slice.
+    package func isInSync(_ nodeGeneration: NodeGeneration?, in slice: Int) -> Bool {
+        guard let nodeGeneration, let slot = log.table.slot(of: nodeGeneration) else { return false }
+        return log.table[slice].inSync.contains(slot)
+    }
+
     package func quorumTrouble(now: Instant) -> QuorumTrouble? {
         if let text = log.unreadable { return .unreadable(text) }
         guard leaseUntil <= now, membership.isJoined else { return nil }

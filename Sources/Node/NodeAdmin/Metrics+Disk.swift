@@ -76,7 +76,7 @@ extension Metrics.Page {
         )
         counter(
             "henge_disk_lost_regions_total",
-            "Regions whose items were dropped because their summary was unreadable or their sync failed.",
+            "Regions whose records were given up because their summary was unreadable or their sync failed.",
             log.lostRegions
         )
     }
@@ -92,19 +92,25 @@ extension Metrics.Page {
         counter("henge_disk_promotions_total", "Items that moved from the disk back to memory.", store.promotions)
         counter(
             "henge_disk_evictions_total",
-            "Items that were evicted from the disk, including unreadable ones. They are part of memcached_items_evicted_total.",
+            "Items that were evicted from the disk, including lost ones that no node supplied. They are part of memcached_items_evicted_total.",
             store.diskEvictions
         )
         counter(
             "henge_disk_unreadable_items_total",
-            "Items that were evicted because their record could not be read or failed verification.",
+            "Items whose record could not be read or failed verification.",
             store.unreadableItems
         )
+        counter(
+            "henge_disk_lost_items_total",
+            "Items that the disk could not write or read, and that were left for another node to supply.",
+            store.lostItems
+        )
+        counter("henge_disk_repaired_items_total", "Lost items that another node has supplied.", store.repairedItems)
         family(
             "henge_disk_refused_items_total",
             "counter",
             """
-            Items evicted instead of going to the disk, by reason: the write 'budget' was used up, the buffer or file was \
+            Items that the disk did not take, by reason: the write 'budget' was used up, the buffer or file was \
             'full', or their 'size' was too large.
             """
         )

@@ -46,11 +46,13 @@ final class DiskWriter: Sendable {
             guard retryAt <= now.instant else { return retryAt }
             while !loop.waker.isStopped, let write = log.takeWrite() {
                 var isSyncing = write.syncsFirst
+                let began = SystemClock.monotonic()
                 do throws(SystemError) {
                     if isSyncing { try file.sync() }
                     isSyncing = false
                     try file.write(write.bytes, at: write.offset)
-                    log.finishWrite(isDone: true, now: SystemClock.monotonic())
+                    let ended = SystemClock.monotonic()
+                    log.finishWrite(isDone: true, nanoseconds: ended.nanoseconds(since: began), now: ended)
                 } catch {
                     if isSyncing {
                         log.failSync()

@@ -419,7 +419,7 @@ extension ControlMessage {
             let status = try fields.integer(UInt16.self)
             self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
         case .hello, .request, .response, .entry, .acknowledgement, .offer, .resyncRequest, .refusal, .end, .exchange,
-            .exchangeReply, .accesses, .pull, .comparison, .evictions, .gossip, .topologyRequest, .topology:
+            .exchangeReply, .accesses, .pull, .comparison, .evictions, .repair, .gossip, .topologyRequest, .topology:
             return nil
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }

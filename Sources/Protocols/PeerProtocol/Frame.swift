@@ -64,6 +64,7 @@ public enum Frame {
         case topology = 38
         /// From cluster version 4 on.
         case comparison = 39
+        case repair = 51
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.

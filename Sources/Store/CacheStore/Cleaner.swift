@@ -500,22 +500,29 @@ struct Cleaner: ~Copyable {
     /// Moves a live item out of memory: to the disk if that takes it.
     @inline(__always)
     private mutating func displace(_ slot: SlotPointer, _ hash: UInt64, _ items: inout ItemTable, _ now: Now) {
-        if items.disk == nil || !demote(slot, hash, &items, now) { evict(slot, hash, &items, now: now) }
+        if items.disk != nil, demote(slot, hash, mayLose: evictionLog.keepsLostItems, &items, now) { return }
+        evict(slot, hash, &items, now: now)
     }
 
     @inline(never)
-    private mutating func demote(_ slot: SlotPointer, _ hash: UInt64, _ items: inout ItemTable, _ now: Now) -> Bool {
+    private mutating func demote(
+        _ slot: SlotPointer,
+        _ hash: UInt64,
+        mayLose: Bool = false,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) -> Bool {
         if Slot.isStub(slot.pointee) { return false }
         if items.segments.freeCount == 0, !items.open.hasRoomForStub(items.segments) {
             _ = account.borrow(1, .urgent, for: &items)
         }
-        return items.demote(slot, hash, prefersCompaction ? .resync : .write, now: now)
+        return items.demote(slot, hash, prefersCompaction ? .resync : .write, mayLose: mayLose, now: now)
     }
 
-    /// Evicts an item whose disk record is damaged.
+    /// Gives up a damaged disk record. Its item is evicted, unless another node may supply it.
     ///
-    /// - Parameter isMissing: other nodes hear that the item is missing here, and keep theirs.
-    mutating func evict(
+    /// - Parameter isMissing: other nodes hear that an evicted item is missing here, and keep theirs.
+    mutating func discard(
         unreadable slot: SlotPointer,
         _ hash: UInt64,
         isMissing: Bool,
@@ -524,6 +531,7 @@ struct Cleaner: ~Copyable {
     ) {
         let isReported = items.disk?.rules.reportsUnreadableItems ?? true
         items.counters.unreadableItems &+= 1
+        if evictionLog.keepsLostItems { return items.loseRecord(slot) }
         evict(slot, hash, isRecorded: isReported && !isMissing, &items, now: now)
         if isReported, isMissing { _ = evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion)) }
     }
@@ -545,7 +553,7 @@ struct Cleaner: ~Copyable {
         ghosts.noteEviction(hash, isMain: isMain)
         if !record.isStub { policy.noteEviction(isMain: isMain, bytes: record.plainByteCount) }
         items.counters.countEviction(of: record, now: now)
-        if !followsPeer { evictionLog.notifyObserver(of: hash) }
+        if !followsPeer { evictionLog.notifyObserver(of: hash, isLost: record.isStub && Stub(record).isLost) }
         if isRecorded, !evictionLog.record(Eviction(hash: hash, version: record.version)) {
             items.counters.evictionsUnreported &+= 1
         }

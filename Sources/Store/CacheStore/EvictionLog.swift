@@ -20,12 +20,17 @@ struct EvictionLog: ~Copyable {
     private let entries = UnsafeMutablePointer<Eviction>.allocate(capacity: Self.countMax)
     private(set) var count = 0
     var isEnabled = false
+    /// See `Shard.repairsLostItems`.
+    var hasRepairs = false
     /// See `Shard.observeEvictions`.
-    var observer: ((_ hash: UInt64) -> Void)? { didSet { isObserved = observer != nil } }
+    var observer: ((_ hash: UInt64, _ isLost: Bool) -> Void)? { didSet { isObserved = observer != nil } }
     /// Testing this counts no references.
     private var isObserved = false
 
     deinit { entries.deallocate() }
+
+    /// Whether other nodes may have the items, and would supply them.
+    var keepsLostItems: Bool { isEnabled && hasRepairs }
 
     /// Returns false if the eviction was dropped for lack of room.
     mutating func record(_ eviction: Eviction) -> Bool {
@@ -37,8 +42,8 @@ struct EvictionLog: ~Copyable {
     }
 
     @inline(__always)
-    func notifyObserver(of hash: UInt64) {
-        if isObserved { observer?(hash) }
+    func notifyObserver(of hash: UInt64, isLost: @autoclosure () -> Bool = false) {
+        if isObserved { observer?(hash, isLost()) }
     }
 
     mutating func take() -> [Eviction] {

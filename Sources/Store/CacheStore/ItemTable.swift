@@ -77,7 +77,7 @@ struct ItemTable: ~Copyable {
         itemBytes -= stubs.diskBytes
         countsStubs = pool.disk?.rules.countsStubsInSlices ?? true
         if !countsStubs { itemCount += stubs.count }
-        for segment in 0..<(pool.hasLostDisk ? segments.rowCount : 0) {
+        for segment in 0..<(pool.hasLostDisk || pool.keptDiskBytes == 0 ? segments.rowCount : 0) {
             StubSweep.walk(UInt32(segment), &self) { location, items in
                 let stub = Stub(items.segments.record(location))
                 if stub.range.upperBound > pool.keptDiskBytes { items.unlink(items.slot(ofStub: location), stub.hash) }
@@ -307,21 +307,49 @@ struct ItemTable: ~Copyable {
     // MARK: Stubs
 
     /// Moves an item to the disk, and leaves a stub in its slot. False if the item stays as it is.
-    mutating func demote(_ slot: SlotPointer, _ hash: UInt64, _ cause: DiskLog.Cause, now: Now) -> Bool {
+    ///
+    /// - Parameter mayLose: if the disk is behind, the item leaves memory all the same, and its stub has no record.
+    mutating func demote(
+        _ slot: SlotPointer,
+        _ hash: UInt64,
+        _ cause: DiskLog.Cause,
+        mayLose: Bool = false,
+        now: Now
+    ) -> Bool {
         guard let disk, open.hasRoomForStub(segments) || segments.freeCount > 0 else { return false }
         let (before, record) = (slot.pointee, record(slot.pointee))
         let item = view(record, before, hash, head: record.head)
         guard item.value.count >= disk.configuration.itemBytesMin,
             index.first(hash, where: { $0 != before && self.hash(of: $0) == hash }) == nil
-                || !disk.rules.stubsHaveUniqueHashes,
-            case .success(let stub) = disk.append(item, cause, now: now)
+                || !disk.rules.stubsHaveUniqueHashes
         else { return false }
+        var stub: Stub.Fields
+        switch disk.append(item, cause, now: now) {
+        case .success(let written):
+            stub = written
+            counters.demotions &+= 1
+        case .failure(let refusal):
+            guard refusal == .behind, mayLose, disk.hasRoomInIndex else { return false }
+            stub = Stub.Fields(item, range: 0..<DiskRecord.byteCount(of: item))
+            stub.loseRecord()
+            counters.lostItems &+= 1
+        }
         guard let location = place(stub, now: now) else { preconditionFailure("no room for a stub, though there was") }
         count(hash, record.key, items: -1, bytes: -bytes(of: record))
         slot.pointee = Slot.moved(before, kind: .stub, frequency: min(1, item.frequency), location: location)
         release(Slot.location(before), withChunks: true)
-        counters.demotions &+= 1
         return true
+    }
+
+    /// Gives up an item's record, and keeps its stub.
+    mutating func loseRecord(_ slot: SlotPointer) {
+        var fields = stub(slot.pointee).fields
+        count(fields, sign: -1)
+        disk?.release(fields.range)
+        fields.loseRecord()
+        stub(slot.pointee).write(fields)
+        count(fields, sign: 1)
+        counters.lostItems &+= 1
     }
 
     /// Puts a stub into the index, if the segments have room for it. Its record counts as live in the log already.

@@ -80,7 +80,7 @@ public struct ItemView {
     init(_ stub: Stub.Fields, frequency: UInt8) {
         self.init(
             key: UnsafeRawBufferPointer(start: nil, count: 0),
-            value: ItemValue(elsewhere: stub.range.count - DiskRecord.headerBytes),
+            value: ItemValue(elsewhere: stub.recordBytes - DiskRecord.headerBytes),
             flags: 0,
             expiry: stub.expiry,
             version: stub.version,

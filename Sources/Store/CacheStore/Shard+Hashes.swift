@@ -56,7 +56,7 @@ extension Shard {
     }
 
     /// For checkers: calls `observer` for each eviction that does not follow another node's. It must not use the shard.
-    package mutating func observeEvictions(_ observer: @escaping (_ hash: UInt64) -> Void) {
+    package mutating func observeEvictions(_ observer: @escaping (_ hash: UInt64, _ isLost: Bool) -> Void) {
         cleaner.evictionLog.observer = observer
     }
 

@@ -50,9 +50,13 @@ public struct StoreStatistics: Counts, Hashable {
     public var promotions: UInt64 = 0
     /// Reads that were answered from a disk record.
     public var diskHits: UInt64 = 0
-    /// Those of `evictions` that were on disk, and those of them whose record was damaged.
+    /// Those of `evictions` that were on disk.
     public var diskEvictions: UInt64 = 0
+    /// Items whose record was damaged.
     public var unreadableItems: UInt64 = 0
+    /// Items that kept their stub without a record, and those that another node has supplied again.
+    public var lostItems: UInt64 = 0
+    public var repairedItems: UInt64 = 0
 
     /// Bytes of items that cleaning has moved.
     public var movedBytes: UInt64 = 0

@@ -25,6 +25,7 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
     private weak var process: Process?
     /// The write in flight.
     private var write: (offset: Int, bytes: [UInt8], syncsFirst: Bool)?
+    private var writeBegan: UInt64 = 0
     /// False while the writer writes, or has a wake scheduled.
     private var isWriterAsleep = false
     private var isReplicationWoken = false
@@ -91,7 +92,8 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
         case .written:
             guard !postponeIfStalled(event), let write = write.take() else { return }
             let isDone = disk.write(write.bytes, at: write.offset, syncsFirst: write.syncsFirst, time: world.time)
-            process.shards.disk?.finishWrite(isDone: isDone, now: process.node.instant(at: world.time))
+            let now = process.node.instant(at: world.time)
+            process.shards.disk?.finishWrite(isDone: isDone, nanoseconds: world.time - writeBegan, now: now)
             if isDone { startWrite(process) } else { schedule(.wakeWriter, after: Self.retryNanoseconds) }
         case .read(let read, let index, let early):
             guard !postponeIfStalled(event) else { return }
@@ -112,6 +114,7 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
         }
         checkAlignment(next.offset, next.bytes.count)
         write = (next.offset, Array(next.bytes), next.syncsFirst)
+        writeBegan = world.time
         schedule(
             .written,
             after: disk.writeNanoseconds(byteCount: next.bytes.count, syncsFirst: next.syncsFirst, time: world.time)

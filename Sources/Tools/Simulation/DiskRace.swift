@@ -17,6 +17,8 @@ package enum DiskRace: String, CaseIterable, Sendable {
     case slowReplica
     /// The primary cannot read the record for a `get` or a `replace`, and then crashes.
     case unreadableGet, unreadableReplace
+    /// The disk of n2 takes no writes for a while and then recovers, and the key's other node crashes.
+    case failedWrites
     /// The log wraps, and the write of a key's new record is lost where an old one was.
     case lostWrite
     /// A key is deleted after its summary was written, all its nodes crash, and the primary recovers its disk. The slice
@@ -81,15 +83,18 @@ struct DiskRaceScript {
         case .slowReplica: outrunReplica()
         case .unreadableGet:
             world.breakDisk(primary, .readErrors, milliseconds: 100)
-            client.read(key)
+            let isLost = client.read(key) == nil
             world.run(milliseconds: 300)
             failOver()
-            if client.read(key) != nil { world.fail("RETURNED: a replica has kept r\(key), which its primary lost") }
+            if client.read(key) != nil, isLost {
+                world.fail("RETURNED: a replica has kept r\(key), which its primary lost")
+            }
         case .unreadableReplace:
             world.breakDisk(primary, .readErrors, milliseconds: 100)
             client.replace(key).wait()
             failOver()
             client.read(key)
+        case .failedWrites: failWrites()
         case .lostWrite: loseWrites(key, client)
         case .emptyStartElsewhere:
             client.delete(key).wait()
@@ -128,6 +133,21 @@ struct DiskRaceScript {
         for key in keys { client.set(key, valueBytes: valueBytes).wait() }
         world.settle(within: 60_000)
         for key in keys { client.read(key) }
+    }
+
+    /// Nobody reads the items before the crash, so only a repair in the background can have saved them.
+    private mutating func failWrites() {
+        world.breakDisk(primary, .writeErrors, milliseconds: 1000)
+        let (client, valueBytes) = (ScriptedClient(world, at: primary), load.regionBytes / 16)
+        let count = 2 * world.options.load.memoryBytes / valueBytes
+        let keys = (0..<count).map { $0.isMultiple(of: 2) ? newKey(at: 0, replica: 1) : newKey(at: 1, replica: 0) }
+        for key in keys { client.set(key, valueBytes: valueBytes).wait() }
+        world.run(milliseconds: 4000)
+        world.settle(within: 60_000)
+        world.crash(0)
+        world.awaitService(within: 10_000)
+        let missing = keys.count { client.read($0) == nil }
+        if missing > 0 { world.fail("\(missing) items should have survived a disk fault that ended before the crash") }
     }
 
     /// The records of the key begin at the same offsets of few regions.

@@ -11,6 +11,7 @@ package enum Excuse: String, CaseIterable, Sendable {
 
     // Misses of items that the cluster has lost.
     case evicted = "miss: a node has evicted the item for lack of room"
+    case lostOnDisk = "miss: a faulty disk has lost the item, and no in-sync node could supply it"
     case sharedHash = "miss: the disk tier keeps only one of two keys with the same hash"
     case emptiedSlice = "miss: the key's slice started empty after more faults than replicas, or after a split"
     case lostLog = "miss: the cluster log was lost with the voters' directories"
@@ -28,9 +29,6 @@ package enum Excuse: String, CaseIterable, Sendable {
 
     case staleInSplit = "stale: both sides of a split were serving"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
-
-    // A fault of Henge that is not fixed yet.
-    case faultyDisk = "known fault: an item that one faulty disk loses is evicted at its other nodes too"
 }
 
 /// How often each excuse was used.

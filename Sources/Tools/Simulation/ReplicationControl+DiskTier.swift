@@ -23,14 +23,26 @@ extension ReplicationControl {
             "reportsUnreadableItems",
             NodeRules(.without(\.reportsUnreadableItems)),
             breaks: .nothingReturns,
+            in: "nodes=3 program=3 \(quietDisks); diskRace unreadableGet"
+        ),
+        ReplicationControl(
+            "repairsLostItems",
+            NodeRules(.without(\.repairsLostItems)),
+            breaks: .survival,
             in: "nodes=3 \(quietDisks); diskRace unreadableGet"
+        ),
+        ReplicationControl(
+            "repairsInBackground",
+            NodeRules(.without(\.repairsInBackground)),
+            breaks: .survival,
+            in: "nodes=3 \(smallMemory) diskAfter=100; diskRace failedWrites"
         ),
         // The primary crashes before it has reported the unreadable item.
         ReplicationControl(
             "replicatesUnreadableRefusals",
             NodeRules(.without(\.replicatesRefusals)),
             breaks: .nothingReturns,
-            in: "nodes=3 \(quietDisks); diskRace unreadableReplace"
+            in: "nodes=3 program=3 \(quietDisks); diskRace unreadableReplace"
         ),
         ReplicationControl(
             "stubsHaveUniqueHashes",
@@ -88,11 +100,12 @@ extension ReplicationControl {
             breaks: .nothingLost,
             in: "nodes=1 replicas=0 \(smallMemory) diskBandwidth=2000000; burst 500 8000; checkBursts"
         ),
+        // From cluster version 4 on, the replica would fetch the items again.
         ReplicationControl(
             "replicasWaitForDisk",
             NodeRules(.without(\.replicasWaitForDisk)),
             breaks: .survival,
-            in: "nodes=2 \(smallMemory) diskAfter=100; diskRace slowReplica"
+            in: "nodes=2 program=3 \(smallMemory) diskAfter=100; diskRace slowReplica"
         ),
         ReplicationControl(
             "limitsDelayReads",

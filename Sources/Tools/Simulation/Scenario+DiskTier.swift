@@ -115,6 +115,11 @@ extension Scenario {
             [.burst(2400, valueBytes: 16_000), .run(500), .powerLoss(1), .run(1000), .start(1), settled]
                 + [.expectRecovered(1), .crash(0), .run(2000), .checkBursts]
         ) { $0.load.disk?.regionCount = 192 },
+        beyondMemory(
+            "one failing disk costs no item",
+            [.burst(600, valueBytes: 8000), .breakDisk(.readErrors, 1000, [1]), .breakDisk(.writeErrors, 1000, [1])]
+                + [.burst(600, valueBytes: 8000), .checkBursts, .addNode, settled, .crash(1), .run(2000), .checkBursts]
+        ),
         beyondMemory("a burst against slow disks", [.burst(1200, valueBytes: 8000), .checkBursts, .expectFenced([])]) {
             $0.gateways = 1
             $0.load.disk?.bytesPerSecond = 2_000_000

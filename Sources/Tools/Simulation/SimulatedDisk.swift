@@ -22,6 +22,8 @@ final class SimulatedDisk {
     var backup: DiskContents?
     /// A fault that spares some reads or writes affects one in so many.
     var faultOneIn = 2
+    /// Whether it has refused an item while its file was crowded.
+    var hasOverflowed = false
     /// When the last read error, write error or stall ends or has ended; nil if there was none.
     private var troubleUntil: UInt64?
 

@@ -7,8 +7,8 @@ import ClusterCore
 
 /// What was last seen of a process in a run with the disk tier. A checkpoint resets the store's own counts.
 struct TierWatch {
-    /// Evictions whose reason has not been checked yet.
-    var evictions: [(hash: UInt64, time: UInt64)] = []
+    /// Evictions whose reason has not been checked yet. `isLost`: the item had a stub without a record.
+    var evictions: [(hash: UInt64, time: UInt64, isLost: Bool, hadCopy: Bool)] = []
     var sizeRefusals: UInt64 = 0
     var writtenBytes: UInt64 = 0
     /// Whether the tier was waiting for cluster version 3, or its file was crowded.
@@ -33,12 +33,26 @@ extension World {
             losses.noteEviction(of: hash, .evicted, at: time)
         }
         process.shards.withEach { shard in
-            shard.store.observeEvictions { [unowned self, unowned process] hash in
+            shard.store.observeEvictions { [unowned self, unowned process] hash, isLost in
                 monitor.hasEvicted = true
                 guard process.disk != nil else { return losses.noteEviction(of: hash, .evicted, at: time) }
-                process.tierWatch.evictions.append((hash, time))
+                let hadCopy = process.disk?.disk.hasHadFault == true && hasHealthyCopy(of: hash, for: process)
+                process.tierWatch.evictions.append((hash, time, isLost, hadCopy))
             }
         }
+    }
+
+    /// Whether another in-sync node has the item, and the cluster version lets the process fetch it.
+    private func hasHealthyCopy(of hash: UInt64, for process: Process) -> Bool {
+        let slice = Slice.index(of: hash)
+        return process.control.clusterVersion >= .fourth
+            && runningMembers.contains { other in
+                other !== process && process.control.isInSync(other.control.topology.ownNodeGeneration, in: slice)
+                    && other.shards.withShard(other.shards.index(of: slice)) { shard in
+                        shard.store.hasItem(hash: hash, now: now(other))
+                            && shard.store.lostItem(hash: hash, now: now(other)) == nil
+                    }
+            }
     }
 
     /// Brings `losses` up to date.
@@ -62,12 +76,18 @@ extension World {
         if statistics.demotedBytes > 0, !watch.hasSeenThirdVersion {
             fail("VERSION: \(process.node.name) has moved items to its disk before cluster version 3")
         }
+        if load.isCrowded(statistics), statistics.fullRefusals > 0 { disk.hasOverflowed = true }
         guard !before.evictions.isEmpty else { return }
         let isFull = watch.hadNoRoom || before.hadNoRoom || watch.sizeRefusals > before.sizeRefusals
         let isFaulty = disk.contents.isDamaged || disk.hasTrouble(since: time)
         log("\(process.node.name) has evicted \(before.evictions.count)\(isFull || isFaulty ? "" : " with room left")")
-        for (hash, time) in before.evictions where isFull || isFaulty {
-            losses.noteEviction(of: hash, isFull ? .evicted : .faultyDisk, at: time)
+        // A lost item is evicted only when the search for a copy has ended, which may be long after the cause.
+        for (hash, time, isLost, hadCopy) in before.evictions {
+            if isFull || isLost && disk.hasOverflowed && !hadCopy {
+                losses.noteEviction(of: hash, .evicted, at: time)
+            } else if !hadCopy, isFaulty || isLost && disk.hasHadFault {
+                losses.noteEviction(of: hash, .lostOnDisk, at: time)
+            }
         }
     }
 

@@ -150,6 +150,7 @@ private struct FrameFuzzer {
         case .accesses:
             let frame = try AccessesFrame(body)
             for index in 0..<frame.count { _ = frame[index] }
+        case .repair: _ = try RepairFrame(body)
         case .evictions:
             let frame = try EvictionsFrame(body)
             for index in 0..<frame.count { _ = frame[index] }

@@ -10,6 +10,8 @@ struct DiskJob {
         case pull(slice: Int, stream: UInt64, from: PeerNumber, PullRequest)
         /// An item that a replica lacks.
         case restore(at: PeerNumber)
+        /// An item that another node's disk has lost.
+        case repair(RepairFrame, from: PeerNumber)
         case listing
     }
 
@@ -19,12 +21,13 @@ struct DiskJob {
 
 /// What waits for the disk in a shard, apart from clients' requests.
 struct DiskJobs {
-    /// Further items that replicas lack are not sent. Pulls and listings are limited by those who ask.
+    /// Further items that other nodes lack are not sent. Pulls and listings are limited by those who ask.
     private static let restoresMax = 256
 
     private var jobs: Deque<DiskJob> = []
     private var restores: Deque<DiskJob> = []
     var listed = ListedRecords()
+    var repairs = ItemRepairs()
     /// The slices whose next entry is held back because the disk is behind, oldest first.
     var heldSlices: Deque<Int> = []
 
@@ -36,7 +39,7 @@ struct DiskJobs {
         switch job.purpose {
         case .pull(let slice, _, let peer, _):
             jobs.removeAll { if case .pull(slice, _, peer, _) = $0.purpose { true } else { false } }
-        case .restore:
+        case .restore, .repair:
             guard restores.count < Self.restoresMax else { return false }
             restores.append(job)
             return true

@@ -16,15 +16,19 @@ struct PartWriter {
     let changed: [UInt64]?
     let now: Now
 
-    /// The items on disk that the part will have.
-    func diskItems(in store: borrowing Shard) -> [DiskItem] {
-        var items: [DiskItem] = []
+    /// The items on disk that the part will have, and the hashes of the lost ones.
+    func diskItems(in store: borrowing Shard) -> (items: [DiskItem], lost: [UInt64]) {
+        var (items, lost) = ([DiskItem](), [UInt64]())
         var reads: [UInt64] = []
         _ = walk(store, &reads) { item in
-            if item.isOnDisk, let found = store.diskItem(hash: item.hash, now: now) { items.append(found) }
+            if item.isOnDisk, let found = store.diskItem(hash: item.hash, now: now) {
+                items.append(found)
+            } else if item.isOnDisk {
+                lost.append(item.hash)
+            }
             return max(item.value.count, item.isOnDisk ? Self.recordBytesMin : 0) + item.key.count
         }
-        return items
+        return (items, lost)
     }
 
     /// Appends the part's items. It ends before the first one on disk whose record is lacking.

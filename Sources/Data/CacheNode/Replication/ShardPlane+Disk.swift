@@ -17,7 +17,8 @@ extension ShardPlane {
         let record = turn.diskRecord.flatMap { $0.item.hash == read.hash ? $0 : nil }
         if let record, !configuration.rules.repeatsPendingLookups { return .hit(Shard.item(asReadIn: record)) }
         guard let record, let item = store.item(in: record, now: turn.now) else {
-            return store.isOnDisk(hash: read.hash, now: turn.now) ? .pending : .miss
+            guard store.isOnDisk(hash: read.hash, now: turn.now) else { return .miss }
+            return store.lostItem(hash: read.hash, now: turn.now) == nil ? .pending : .elsewhere
         }
         guard item.key.count == read.key.count, item.key.elementsEqual(read.key) else { return .miss }
         if read.needsPrimaryWrite(item) { return .elsewhere }
@@ -27,7 +28,7 @@ extension ShardPlane {
 
     /// Brings the item of a write into memory if that is needed. Nil if the write can be executed now.
     @inline(never)
-    mutating func prepareDisk(for frame: RequestFrame, hash: UInt64, _ turn: borrowing Turn) -> Execution? {
+    mutating func prepareDisk(for frame: RequestFrame, hash: UInt64, _ turn: inout Turn) -> Execution? {
         guard let disk = store.disk else { return nil }
         let now = turn.now
         let needsRecord = frame.operation(hash: hash, now: now).needsItem && store.isOnDisk(hash: hash, now: now)
@@ -40,14 +41,16 @@ extension ShardPlane {
         }
         guard needsRecord else { return nil }
         if let record = turn.diskRecord, record.item.hash == hash { store.promote(record, now: now) }
-        return store.isOnDisk(hash: hash, now: now) ? .awaitsItem : nil
+        guard store.isOnDisk(hash: hash, now: now) else { return nil }
+        return repair(hash, &turn) ? .later : .awaitsItem
     }
 
     func diskItem(hash: UInt64, now: Now) -> DiskItem? { store.diskItem(hash: hash, now: now) }
 
     mutating func promote(_ record: DiskRecord, now: Now) { store.promote(record, now: now) }
 
-    /// An unreadable item is evicted. A replica does not make its primary evict too, but asks for the item.
+    /// An unreadable item is repaired if another node may have it, and else evicted. Where the cluster has no repairs, a
+    /// replica does not make its primary evict too, but asks for the item.
     ///
     /// - Returns: whether its reads miss from now on. They do not if the record was merely outdated.
     @discardableResult
@@ -58,6 +61,7 @@ extension ShardPlane {
             isMissing: !serves(slice) && roles.isInSync(slice - slices.lowerBound),
             now: now
         )
+        if let lost = store.lostItem(hash: item.hash, now: now) { evictIfLastCopy(lost, now: now) }
         return serves(slice) && wasOnDisk && !store.isOnDisk(hash: item.hash, now: now)
     }
 
@@ -88,6 +92,9 @@ extension ShardPlane {
                 restore(item.hash, at: peer, records: batch, &turn)
                 if let record = batch[item.hash] { store.renew(overruling: record, now: now) }
             }
+        case .repair(let frame, let peer):
+            for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: now) }
+            receive(frame, from: peer, records: batch, &turn)
         case .listing:
             for item in job.items {
                 var bytes = batch.isAbandoned ? [UInt8]() : nil
@@ -110,13 +117,17 @@ extension ShardPlane {
         _ now: Now
     ) {
         guard serves(slice) else { return }
-        var items: [DiskItem] = []
+        var (items, lost) = ([DiskItem](), [LostItem]())
         _ = store.scan(slice: slice, from: position, now: now) { item in
             let wanted = item.isOnDisk && item.tenant == tenant ? store.diskItem(hash: item.hash, now: now) : nil
             if let wanted { items.append(wanted) }
+            if item.isOnDisk, item.tenant == tenant, let found = store.lostItem(hash: item.hash, now: now) {
+                lost.append(found)
+            }
             allowance.count(wanted)
             return !allowance.isUsedUp
         }
+        withDiskJobs { for item in lost where $0.repairs.hasRoomForBackground { $0.repairs.begin(item) } }
         withDiskJobs { jobs in items.removeAll { !jobs.listed.request($0) } }
         if !items.isEmpty { request(items, for: .listing) }
     }

@@ -111,7 +111,7 @@ extension ShardPlane {
     mutating func restore(_ hash: UInt64, at peer: PeerNumber, records: DiskBatch? = nil, _ turn: inout Turn) {
         let (slice, now) = (Slice.index(of: hash), turn.now)
         let local = slice - slices.lowerBound
-        guard !turn.isCongested(peer, limit: AccessReports.backlogBytesMax),
+        guard !turn.isCongested(peer, limit: AccessReports.backlogBytesMax), !repair(hash, &turn),
             let stream = states[local].streams.all.firstIndex(where: { $0.peer == peer && !$0.isResyncing })
         else {
             counters.evictionsDropped += 1

@@ -28,7 +28,9 @@ extension ShardPlane {
         let method: ResyncPart.Method = request.base == nil ? .inventory : hashes == nil ? .unavailable : .changedKeys
         let writer = PartWriter(request: request, slice: slice, changed: hashes, now: turn.now)
         if records == nil, method != .unavailable, store.hasItemsOnDisk {
-            let (items, stream) = (writer.diskItems(in: store), state.pointee.streams.all[index])
+            let ((items, lost), stream) = (writer.diskItems(in: store), state.pointee.streams.all[index])
+            // The part ends before the first of them, and the replica asks again.
+            for hash in lost { repair(hash, &turn) }
             if !items.isEmpty {
                 self.request(items, for: .pull(slice: slice, stream: stream.id, from: stream.peer, request))
                 return

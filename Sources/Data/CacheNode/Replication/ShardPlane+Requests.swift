@@ -69,7 +69,7 @@ extension ShardPlane {
                 return isPermitted ? .done(outcome) : answer(outcome, frame, slice, hash: hash, origin: origin, &turn)
             case .miss: return answerMiss(frame, slice, hash: hash, origin: origin, &turn)
             case .pending: return .awaitsItem
-            case .elsewhere: break
+            case .elsewhere: if hasDisk, serves(slice), turn.mayServe, repair(hash, &turn) { return .later }
             }
         }
         let level = services.level(local)
@@ -84,7 +84,7 @@ extension ShardPlane {
             counters.throttledRequests += 1
             return .later
         }
-        if hasDisk, let wait = prepareDisk(for: frame, hash: hash, turn) { return wait }
+        if hasDisk, let wait = prepareDisk(for: frame, hash: hash, &turn) { return wait }
         if frame.ageMilliseconds > 0, let reply = recall(frame, slice, hash: hash, now) {
             reanswer(slice, reply, origin, &turn)
             return .pending

@@ -241,6 +241,7 @@ package struct ShardPlane: ~Copyable {
         isPastFirstVersion = version > .first
         passesRecentWrites = version >= .third
         comparesDigests = version >= .fourth && configuration.rules.comparesDigests
+        store.repairsLostItems = version >= .fourth && configuration.rules.repairsLostItems
         store.disk?.setEnabled(version >= .third)
         if !pullsResyncs { missing = MissingItems() }
         resyncs.totalMax = pullsResyncs ? configuration.pulledResyncsMax : configuration.pushedResyncsMax
@@ -423,6 +424,7 @@ package struct ShardPlane: ~Copyable {
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)
         advancedAt = now
         store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24)))
+        if hasDisk { advanceRepairs(&turn) }
     }
 
     /// For a handoff, after which the hints of the slice would have no listener.
@@ -489,7 +491,9 @@ package struct ShardPlane: ~Copyable {
     }
 
     /// Whether nothing waits for the clock but housekeeping.
-    package var isQuiet: Bool { replies.waiting.isEmpty && schedule.isIdle && drops.isEmpty && pulls.isIdle }
+    package var isQuiet: Bool {
+        replies.waiting.isEmpty && schedule.isIdle && drops.isEmpty && pulls.isIdle && diskJobs.repairs.isEmpty
+    }
 
     private mutating func lookAgain(_ slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)

@@ -46,6 +46,9 @@ extension ShardTable {
         case .evictions:
             let frame = try EvictionsFrame(body)
             inRuns(count: frame.count, hash: { frame[$0].hash }, { $0.receive(frame, $1, from: peer, &turn) })
+        case .repair:
+            let frame = try RepairFrame(body)
+            withShard(index(of: Slice.index(of: frame.wanted.hash))) { $0.receive(frame, from: peer, &turn) }
         default:
             return false
         }

@@ -35,6 +35,8 @@ public final class DiskLog: @unchecked Sendable {
     enum Refusal: Error {
         /// The buffer is full, and will not be for long.
         case busy
+        /// The disk has not kept up, or has failed.
+        case behind
         case other
     }
 
@@ -213,13 +215,7 @@ public final class DiskLog: @unchecked Sendable {
                 return cause == .copy && !hasStopped(now.instant) ? .failure(.busy) : refuse(\.fullRefusals)
             }
             DiskRecord.write(item, position: regions.rows[region].position &+ UInt64(offset), to: memory)
-            let stub = Stub.Fields(
-                hash: item.hash,
-                version: item.version,
-                expiry: item.expiry,
-                tenant: StoredKey.tenant(of: item.key),
-                range: offset..<(offset + bytes)
-            )
+            let stub = Stub.Fields(item, range: offset..<(offset + bytes))
             RegionSummary.append(stub, start: configuration.offset(ofRegion: region), to: &entries)
             regions.addRecord(bytes: bytes, to: region)
             if cause != .resync { budget.spend(bytes) }
@@ -235,7 +231,7 @@ public final class DiskLog: @unchecked Sendable {
 
     private func refuse(_ counter: WritableKeyPath<DiskStatistics, UInt64>) -> Result<Stub.Fields, Refusal> {
         counters[keyPath: counter] += 1
-        return .failure(.other)
+        return .failure(counter == \DiskStatistics.fullRefusals ? .behind : .other)
     }
 
     private func region(withRoomFor bytes: Int, _ cause: Cause, _ now: Now) -> Int? {
@@ -263,6 +259,7 @@ public final class DiskLog: @unchecked Sendable {
 
     /// A record has lost its stub.
     func release(_ range: Range<Int>) {
+        if range.isEmpty { return }
         locked { regions.removeRecord(bytes: range.count, from: configuration.region(at: range.lowerBound)) }
     }
 
@@ -291,6 +288,9 @@ public final class DiskLog: @unchecked Sendable {
         locked { backlog == .none || !isRunning || !isEnabled || hasStopped(now) ? .none : backlog }
     }
 
+    /// Whether it works and is not behind.
+    public var keepsUp: Bool { locked { isRunning && isEnabled && !isFailing && backlog == .none } }
+
     private var backlog: Pressure {
         if queue.pendingBytes >= configuration.bufferBytes / 4 * 3 || regions.freeCount < 2 { return .severe }
         return queue.pendingBytes >= configuration.bufferBytes / 2 || regions.freeCount < 3 ? .high : .none
@@ -317,8 +317,11 @@ public final class DiskLog: @unchecked Sendable {
     }
 
     /// A write that has failed is repeated, so the shell should wait before it asks again.
-    public func finishWrite(isDone: Bool, now: Instant) {
+    ///
+    /// - Parameter nanoseconds: how long the device took.
+    public func finishWrite(isDone: Bool, nanoseconds: UInt64 = 0, now: Instant) {
         locked {
+            counters.writeNanoseconds += nanoseconds
             isFailing = !isDone
             guard isDone else {
                 counters.writeErrors += 1
@@ -379,6 +382,8 @@ public final class DiskLog: @unchecked Sendable {
     }
 
     func noteIndex(bytes: Int, limit: Int) { locked { (counters.indexBytes, counters.indexBytesMax) = (bytes, limit) } }
+
+    var hasRoomInIndex: Bool { locked { counters.indexBytes <= counters.indexBytesMax } }
 
     /// Whether writers have waited for a free region for half the time after which their items would be evicted.
     func isAboutToStall(now: Instant) -> Bool {

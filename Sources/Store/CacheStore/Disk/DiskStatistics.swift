@@ -30,6 +30,8 @@ public struct DiskStatistics: Hashable, Sendable {
     public var bufferedBytes = 0
     /// All that has reached the file, with summaries and padding.
     public var writtenBytes: UInt64 = 0
+    /// The time that the device has spent on writes and syncs.
+    public var writeNanoseconds: UInt64 = 0
     /// Records by why they were appended: for a write, for a resync, or to free their region.
     public var demotedBytes: UInt64 = 0
     public var resyncBytes: UInt64 = 0

@@ -5,9 +5,10 @@ public import ClusterCore
 extension Shard {
     public var disk: DiskLog? { items.disk }
 
-    /// The live item of a hash, if it is on disk.
+    /// The live item of a hash, if it is on disk and not lost.
     public func diskItem(hash: UInt64, now: Now) -> DiskItem? {
-        liveStub(hash, now).flatMap { items.disk?.item(items.stub($0.pointee).fields) }
+        guard let slot = liveStub(hash, now), !items.stub(slot.pointee).isLost else { return nil }
+        return items.disk?.item(items.stub(slot.pointee).fields)
     }
 
     public var hasItemsOnDisk: Bool { items.stubs.count > 0 }
@@ -28,7 +29,7 @@ extension Shard {
         return record.view(stub, frequency: 0)
     }
 
-    private func liveStub(_ hash: UInt64, _ now: Now) -> SlotPointer? {
+    func liveStub(_ hash: UInt64, _ now: Now) -> SlotPointer? {
         guard items.stubs.count > 0, let slot = items.locateStub(hash) else { return nil }
         return items.isDead(items.record(slot.pointee), hash, now) ? nil : slot
     }
@@ -98,13 +99,13 @@ extension Shard {
 
     // MARK: Changes without the record
 
-    /// Evicts an item whose record is damaged, unless its stub has changed since.
+    /// Gives up a damaged record, unless its stub has changed since.
     ///
-    /// - Parameter isMissing: see `Cleaner.evict(unreadable:)`.
+    /// - Parameter isMissing: see `Cleaner.discard(unreadable:)`.
     public mutating func discard(unreadable item: DiskItem, isMissing: Bool, now: Now) {
         guard let slot = locateStub(of: item) else { return }
         releaseLimbo()
-        cleaner.evict(unreadable: slot, item.hash, isMissing: isMissing, &items, now: now)
+        cleaner.discard(unreadable: slot, item.hash, isMissing: isMissing, &items, now: now)
     }
 
     /// Gives an item on disk that has `version` another state. False, and it may be gone, if there is no room for that.
@@ -170,7 +171,8 @@ extension Shard {
         switch move(record, at: slot, in: disk, now) {
         case nil: if isAged { age(slot) }
         case .busy: return false
-        case .other: cleaner.evict(slot, record.item.hash, &items, now: now)
+        case .behind where cleaner.evictionLog.keepsLostItems: items.loseRecord(slot)
+        case .behind, .other: cleaner.evict(slot, record.item.hash, &items, now: now)
         }
         return true
     }

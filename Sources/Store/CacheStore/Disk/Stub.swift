@@ -8,6 +8,8 @@ import ClusterCore
 ///
 /// Length and offset count `DiskRecord.unitBytes`. A replica applies a `touch` without reading the disk: the stub is then
 /// *altered*, and its CAS unique and meta flags override the disk record's.
+///
+/// The stub of a *lost* item has no record. Its length is 0, and its offset says how long the record was.
 struct Stub {
     struct Alteration {
         var unique: UInt64
@@ -24,6 +26,10 @@ struct Stub {
         var alteration: Alteration?
 
         var byteCount: Int { Stub.byteCount(hasTenant: tenant != 0, isAltered: alteration != nil) }
+        var isLost: Bool { range.isEmpty }
+        var recordBytes: Int { isLost ? range.lowerBound : range.count }
+
+        mutating func loseRecord() { range = recordBytes..<recordBytes }
     }
 
     static let bit: UInt32 = 1 << 30
@@ -51,6 +57,8 @@ struct Stub {
     var hash: UInt64 { record.raw.loadUnaligned(fromByteOffset: 20, as: UInt64.self) }
 
     var tenant: UInt32 { hasTenant ? record.raw.load(fromByteOffset: Self.fixedBytes, as: UInt32.self) : 0 }
+
+    var isLost: Bool { record.word & Self.lengthMask == 0 }
 
     var range: Range<Int> {
         let units = Int(record.word &>> 22 & 0x7f) &<< 32 | Int(record.raw.load(fromByteOffset: 4, as: UInt32.self))
@@ -92,5 +100,12 @@ struct Stub {
         (record.word, record.version, record.expiry) = (word, fields.version, fields.expiry)
         record.raw.storeBytes(of: UInt32(truncatingIfNeeded: units), toByteOffset: 4, as: UInt32.self)
         record.raw.storeBytes(of: fields.hash, toByteOffset: 20, as: UInt64.self)
+    }
+}
+
+extension Stub.Fields {
+    init(_ item: ItemView, range: Range<Int>) {
+        let tenant = StoredKey.tenant(of: item.key)
+        self.init(hash: item.hash, version: item.version, expiry: item.expiry, tenant: tenant, range: range)
     }
 }

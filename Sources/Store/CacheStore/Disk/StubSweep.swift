@@ -1,15 +1,22 @@
 import ClusterCore
 
-/// Walks a shard's stubs, to free those that have expired and to evict those whose region is lost.
+/// Walks a shard's stubs, to free those that have expired, to give up the records in lost regions, and to find lost items.
 struct StubSweep {
+    /// The sweep pauses until these are taken, unless a region waits for it.
+    private static let foundMax = 1024
+
+    /// The hashes of lost items.
+    private var found: [UInt64] = []
     /// The segment that is swept next. Its row says how far the sweep has come, so that a reuse resets that.
     private var segment = 0
+
+    mutating func takeFound() -> UInt64? { found.popLast() }
 
     /// Looks at about `limit` stubs.
     mutating func advance(limit: Int, _ items: inout ItemTable, _ cleaner: inout Cleaner, now: Now) {
         guard items.stubs.count > 0, let disk = items.disk else { return }
         let lost = Set(disk.lostRegions)
-        var left = limit
+        var left = lost.isEmpty && !found.isEmpty ? min(limit, Self.foundMax - found.count) : limit
         for _ in 0..<min(limit, items.segments.rowCount) where left > 0 {
             if segment >= items.segments.rowCount { segment = 0 }
             guard items.segments.rows[segment].role == .stubs else {
@@ -23,8 +30,10 @@ struct StubSweep {
                 let hash = Stub(record).hash
                 if items.isDead(record, hash, now) {
                     items.reap(items.slot(ofStub: location), hash, now)
+                } else if Stub(record).isLost {
+                    if found.count < Self.foundMax { found.append(hash) }
                 } else if !lost.isEmpty, lost.contains(disk.configuration.region(at: Stub(record).range.lowerBound)) {
-                    cleaner.evict(unreadable: items.slot(ofStub: location), hash, isMissing: true, &items, now: now)
+                    cleaner.discard(unreadable: items.slot(ofStub: location), hash, isMissing: true, &items, now: now)
                 }
             }
             if let end { items.segments.rows[segment].freeExtent = UInt32(end) } else { segment += 1 }

@@ -1,0 +1,42 @@
+package import ClusterCore
+
+/// How a node's disk tier has worked in the last seconds.
+package struct DiskEvidence: Hashable, Sendable {
+    package enum Verdict: Hashable, Sendable {
+        case failing
+        case slow
+    }
+
+    /// A disk that is less busy holds up no writer.
+    private static let saturatedPercent: UInt8 = 90
+    /// A slow disk takes so many times as long for the same bytes as the median of the others.
+    private static let slowFactor: UInt64 = 4
+
+    /// Writes or reads have kept failing.
+    package var isFailing = false
+    /// The share of the time in which it was writing.
+    package var busyPercent: UInt8 = 0
+    /// What its writes took; 0 if there were none.
+    package var microsecondsPerMiB: UInt32 = 0
+
+    package init() {}
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        isFailing = try reader.integer(UInt8.self) != 0
+        (busyPercent, microsecondsPerMiB) = (try reader.integer(), try reader.integer())
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        buffer.append(isFailing ? 1 : 0)
+        buffer.append(busyPercent)
+        buffer.appendInteger(microsecondsPerMiB)
+    }
+
+    /// Nil unless this disk is far worse than those of the other members.
+    package func verdict(among peers: [DiskEvidence]) -> Verdict? {
+        if isFailing { return 2 * peers.count(where: \.isFailing) < peers.count ? .failing : nil }
+        let costs = peers.map { UInt64($0.microsecondsPerMiB) }.filter { $0 > 0 }.sorted()
+        guard busyPercent >= Self.saturatedPercent, !costs.isEmpty else { return nil }
+        return UInt64(microsecondsPerMiB) >= Self.slowFactor * costs[costs.count / 2] ? .slow : nil
+    }
+}

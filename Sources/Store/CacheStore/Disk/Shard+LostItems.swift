@@ -1,0 +1,42 @@
+public import ClusterCore
+
+/// An item whose stub has no record, because the disk could not write or read it.
+public struct LostItem: Sendable {
+    public let hash: UInt64
+    public let version: UInt64
+    /// Of the record that it had.
+    public let bytes: Int
+}
+
+// A lost item still exists: it is in inventories, expires, and is deleted or overwritten like any item on disk.
+extension Shard {
+    /// Whether the cluster can repair lost items. Otherwise, or without `recordsEvictions`, they are evicted at once.
+    public var repairsLostItems: Bool {
+        get { cleaner.evictionLog.hasRepairs }
+        set { cleaner.evictionLog.hasRepairs = newValue }
+    }
+
+    public func lostItem(hash: UInt64, now: Now) -> LostItem? {
+        guard let slot = liveStub(hash, now), items.stub(slot.pointee).isLost else { return nil }
+        let stub = items.stub(slot.pointee).fields
+        return LostItem(hash: hash, version: stub.version, bytes: stub.recordBytes)
+    }
+
+    /// The hash of an item that `advance` has found lost. It is found again as long as it stays so.
+    public mutating func takeLostHash() -> UInt64? { stubSweep.takeFound() }
+
+    /// Stores another node's copy, if exactly that version is lost here.
+    public mutating func repair(_ item: ItemView, now: Now) {
+        guard lostItem(hash: item.hash, now: now)?.version == item.version, !item.isTombstone else { return }
+        if put(item, now: now) { items.counters.repairedItems &+= 1 }
+    }
+
+    /// Evicts a lost item that no other node supplies.
+    ///
+    /// - Parameter followsPeer: the primary has evicted it already, so nobody is told.
+    public mutating func evict(_ item: LostItem, followsPeer: Bool, now: Now) {
+        guard let slot = items.locateStub(item.hash) else { return }
+        releaseLimbo()
+        cleaner.evict(slot, item.hash, isRecorded: !followsPeer, followsPeer: followsPeer, &items, now: now)
+    }
+}
