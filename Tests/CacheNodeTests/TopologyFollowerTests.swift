@@ -10,6 +10,7 @@ import Testing
     private var feed = TopologyFeed()
     private var follower: TopologyFollower
     private var isReachable = true
+    private var supported = ClusterVersion.newest
     private var updates: [TopologyUpdate] = []
 
     init() {
@@ -42,7 +43,8 @@ import Testing
                     follower.connected(to: TestWorker.nodeGeneration(TestWorker.own).node, now: now, effects: &effects)
                 case .connect: follower.disconnected(now: now, effects: &effects)
                 case .disconnect: feed.end(1)
-                case .send(let request): feed.serve(request, link: 1, node.plane.topology, &node.turn)
+                case .send(let request):
+                    feed.serve(request, link: 1, supported: supported, node.plane.topology, &node.turn)
                 default: break
                 }
             }
@@ -62,27 +64,42 @@ import Testing
         #expect([primary(of: 6), primary(of: 7)] == ["n1", "n3"])
     }
 
+    private func publish(_ settings: CacheAsideSettings, at version: ClusterVersion) throws {
+        let old = node.plane.topology
+        let new = Topology(
+            version: old.version + 1,
+            own: old.own,
+            ringHash: old.ringHash,
+            peers: old.peers,
+            primaries: old.primaries,
+            epochs: old.epochs,
+            ownerCount: old.ownerCount,
+            desired: old.desired,
+            clusterVersion: version,
+            cacheAside: settings
+        )
+        node.plane.adopt(new, &node.turn)
+        try run(milliseconds: 60)
+    }
+
+    @Test(arguments: [ClusterVersion.third, .fourth])
+    func `a gateway gets only the settings that its release can read`(version: ClusterVersion) throws {
+        supported = version
+        try run(milliseconds: 20)
+        let settings = CacheAsideSettings(prefixes: ["page:"], holdOffMilliseconds: 2000, observed: ["*"])
+        try publish(settings, at: .fourth)
+        #expect(
+            follower.topology.cacheAside == (version == .fourth ? settings : CacheAsideSettings(prefixes: ["page:"]))
+        )
+    }
+
     @Test func `the gateway follows the cache-aside settings, although no slice changes`() throws {
         try run(milliseconds: 20)
         let changes = [["page:", "user:"], ["*"], []].map { CacheAsideSettings(prefixes: $0) }
         for settings in changes + [
             CacheAsideSettings(prefixes: ["*"], waitMilliseconds: 0, windowMilliseconds: 600_000)
         ] {
-            let old = node.plane.topology
-            let new = Topology(
-                version: old.version + 1,
-                own: old.own,
-                ringHash: old.ringHash,
-                peers: old.peers,
-                primaries: old.primaries,
-                epochs: old.epochs,
-                ownerCount: old.ownerCount,
-                desired: old.desired,
-                clusterVersion: .third,
-                cacheAside: settings
-            )
-            node.plane.adopt(new, &node.turn)
-            try run(milliseconds: 60)
+            try publish(settings, at: .third)
             #expect(follower.topology.cacheAside == settings && updates.last?.routes == [])
         }
         try run(milliseconds: 340)

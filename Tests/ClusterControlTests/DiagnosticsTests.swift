@@ -13,10 +13,27 @@ import Testing
         return condition
     }
 
+    private let further = [
+        ComparedSetting(key: "client.listings", defaultValue: "\"cluster\"", concernsWitnesses: false),
+        ComparedSetting(key: "client.disable-flush-all", defaultValue: "false", concernsWitnesses: false),
+        ComparedSetting(key: "cluster.quarantine", defaultValue: "true", concernsWitnesses: true),
+        ComparedSetting(key: "store.save-on-stop", defaultValue: "false", concernsWitnesses: true),
+    ]
+
+    @Test func `with a new setting at its default, the digests are those of the previous release`() {
+        let all = further.map { "\($0.key) = \($0.defaultValue)" }.joined(separator: "\n")
+        let texts = [
+            "client.disable-flush-all=false client.listings=\"cluster\"", "gossip=udp store.save-on-stop=false",
+        ]
+        let digests = CommonSettings(compared: "gossip=udp", all: all, further: further).digests
+        #expect(Array(digests.suffix(2)) == texts.map { CommonSettings.digest(of: $0) })
+    }
+
     @Test func `each file and setting changes the digest of its group, and adopted settings change none`() {
-        let base = CommonSettings(compared: "version=1 replicas=1 gossip=udp", all: "name = a").digests
+        let base = CommonSettings(compared: "version=1 replicas=1 gossip=udp", all: "name = a", further: further)
+            .digests
         func changed(_ compared: String, _ all: String = "name = b") -> [CommonSettings.Group] {
-            let digests = CommonSettings(compared: compared, all: all).digests
+            let digests = CommonSettings(compared: compared, all: all, further: further).digests
             return CommonSettings.Group.allCases.filter { digests[$0.rawValue] != base[$0.rawValue] }
         }
         #expect(base.count == NodeDiagnostics.digestCount)
@@ -25,6 +42,7 @@ import Testing
         #expect(changed("gossip=tcp tokens-file=1") == [.tokensFile, .cluster])
         #expect(changed("gossip=udp", "client.disable-flush-all = true") == [.client])
         #expect(changed("gossip=udp", "store.save-on-stop = true") == [.cluster])
+        #expect(changed("gossip=udp", "cluster.quarantine = false") == [.cluster])
     }
 
     @Test func `the longest report fits its frame`() throws {

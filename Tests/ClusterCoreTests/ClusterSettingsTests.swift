@@ -49,6 +49,23 @@ import Testing
         #expect(on.limited(to: .second) == sample && on.limited(to: .third) == on)
     }
 
+    @Test(arguments: [
+        CacheAsideSettings(prefixes: ["a"], holdOffMilliseconds: 60_000), CacheAsideSettings(observed: ["*"]),
+        CacheAsideSettings(prefixes: ["a", "b"], exceptions: ["a1", "a2"], observed: ["c"]),
+    ])
+    func `the fields of version 4 are read as written, and version 3 lacks them`(cacheAside: CacheAsideSettings) {
+        let on = sample.with(cacheAside)
+        let bytes = encoded(on, as: .tagged)
+        #expect(decoded(bytes, as: .tagged) == on && on.limited(to: .fourth).cacheAside == cacheAside)
+        for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: .tagged) == nil) }
+        #expect(on.limited(to: .third).cacheAside.requiredVersion <= .third)
+    }
+
+    @Test func `a version without exceptions protects no key that is excepted`() {
+        let settings = CacheAsideSettings(prefixes: ["*", "a:", "b:", "c:1"], exceptions: ["a:lock", "c:"])
+        #expect(settings.limited(to: .third) == CacheAsideSettings(prefixes: ["b:"]))
+    }
+
     @Test func `nodes agree despite the order of prefixes, and despite the times while it is off`() {
         #expect(sample.with(.init(prefixes: ["b", "a", "b"])) == sample.with(.init(prefixes: ["a", "b"])))
         #expect(sample.with(.init(waitMilliseconds: 0)) == sample)

@@ -84,8 +84,10 @@ import Testing
             #expect(configuration.contains("\n### `\(setting.key)`\n"), "\(setting.key)")
             #expect(configuration.contains("\n| `\(setting.flag)` | `\(setting.environmentName)` | "), "\(setting.key)")
         }
-        #expect(configuration.contains("| `HENGE_CLUSTER_REPLICAS` | `1` | yes | yes |\n"))
-        #expect(configuration.contains("| `HENGE_CLIENT_USERS_FILE` | not set | file contents | yes |\n"))
+        #expect(configuration.contains("| `HENGE_CLUSTER_REPLICAS` | `1` | node, witness | yes | yes |\n"))
+        #expect(
+            configuration.contains("| `HENGE_CLIENT_USERS_FILE` | not set | node, gateway | file contents | yes |\n")
+        )
         #expect(configuration.contains("| `HENGE_WORKERS` | the number of processors, within "))
     }
 
@@ -100,8 +102,12 @@ import Testing
     }
 
     @Test func `every default that depends on the host is explained`() {
-        for entry in SettingDescription.all {
-            #expect((entry.defaultValue == nil) == (entry.computedDefault != nil), "\(entry.setting.key)")
+        let other = NodeSettings(host: HostFacts(name: "other", processors: 7, isRoot: true))
+        for setting in SettingsTable.all {
+            #expect(
+                (setting.show(other) != setting.show(.example)) == (setting.computedDefault != nil),
+                "\(setting.key)"
+            )
         }
     }
 
@@ -110,18 +116,19 @@ import Testing
         let original = try layers.resolve()
         let values = [
             "3", "2s", "true", "debug", "16M", "127.0.0.1:7", "1.3", "tcp", "safe", "nearest", "drain", "32", "lz4",
+            "false",
         ]
-        for entry in SettingDescription.all {
+        for setting in SettingsTable.all {
             var isApplied = false
             for value in values {
                 var changed = layers
-                changed.environment = [entry.setting.environmentName: value]
+                changed.environment = [setting.environmentName: value]
                 guard let newer = try? changed.resolve() else { continue }
                 var running = original
-                if running.takeLive(from: newer).taken.contains(entry.setting.key) { isApplied = true }
+                if running.takeLive(from: newer).taken.contains(setting.key) { isApplied = true }
             }
-            let isDocumented = entry.reload == .value
-            #expect(isApplied == isDocumented, "\(entry.setting.key)")
+            let isDocumented = setting.reload == .value
+            #expect(isApplied == isDocumented, "\(setting.key)")
         }
     }
 

@@ -35,9 +35,11 @@ import Testing
 
     private static let followedByGateways = [
         "--cache-aside": "a:", "--cache-aside-wait": "1s", "--cache-aside-window": "1s",
+        "--cache-aside-observe": "a:", "--cache-aside-except": "a:", "--cache-aside-hold-off": "1s",
+        "--replicas": "2", "--partition": "safe", "--fence-delay": "1s", "--cas-bits": "32",
     ]
 
-    @Test func `a gateway that is given cache-aside settings says that it follows the cluster`() async {
+    @Test func `a gateway that is given the cluster's settings says that it follows them`() async {
         for (flag, value) in Self.followedByGateways {
             let recorder = Recorder()
             #expect(await run("gateway --seeds 10.0.0.1 \(flag) \(value)", recorder.context()) == 2)
@@ -51,35 +53,62 @@ import Testing
         #expect(try longFlags(of: Config.Print.self) == table.union(["--node", "--timeout", "--ca"]))
     }
 
+    private static let values: [String: String] = [
+        "name": "n7", "data-dir": "/tmp/n7", "workers": "5", "zone": "r2", "weight": "2.5",
+        "client.listen": "10.0.0.7", "client.max-connections": "77",
+        "client.listen-tls": "10.0.0.7 --tls-certificate c.pem --tls-key k.pem", "client.tls-certificate": "c.pem",
+        "client.tls-key": "k.pem", "client.tls-client-ca": "ca.pem", "client.tls-minimum": "1.3",
+        "client.unix-socket": "/run/henge.sock", "client.unix-mode": "0770", "client.users-file": "/etc/users",
+        "client.idle-timeout": "5m", "client.read-timeout": "150ms", "client.write-timeout": "150ms",
+        "cluster.name": "prod", "cluster.key-file": "/etc/key", "cluster.gateways-file": "/etc/gateways",
+        "cluster.max-gateway-links": "9",
+        "cluster.insecure": "", "witness": "", "cluster.gossip": "tcp",
+        "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
+        "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",
+        "cluster.fence-delay": "2s", "store.buffer-memory": "32M", "cluster.rebalance-rate": "50M",
+        "cluster.fill-delay": "5s", "cluster.finalize-delay": "2h", "store.memory": "1GiB",
+        "store.max-item-size": "2M", "stop.on-stop": "none", "admin.listen": "[::1]", "log.level": "debug",
+        "client.backlog": "77", "client.listings": "node", "cluster.cas-bits": "32",
+        "client.disable-flush-all": "", "client.disable-watch": "", "admin.hide-keys": "",
+        "store.compression": "lz4", "store.save-on-stop": "", "store.saved-lifetime": "10m", "stop.delay": "5s",
+        "admin.socket": "/run/a.sock", "admin.tokens-file": "/etc/tokens", "admin.metrics-listen": "0.0.0.0:9",
+        "admin.insecure": "", "admin.tls-certificate": "c.pem --admin-tls-key k.pem",
+        "admin.tls-key": "k.pem --admin-tls-certificate c.pem", "admin.prefix-separator": "/",
+        "cache-aside.prefixes": "user:", "cache-aside.wait": "50ms", "cache-aside.window": "1m",
+        "cache-aside.max-open-misses": "2000",
+        "disk.path": "/ssd --disk-size 1G", "disk.size": "1G --disk-path /ssd", "disk.min-item": "1K",
+        "disk.read-timeout": "100ms", "disk.write-budget": "1T", "cluster.quarantine": "false",
+        "cache-aside.observe": "*", "cache-aside.except": "lock:", "cache-aside.hold-off": "2s",
+        "cluster.gateway-key-file": "/etc/web.key", "store.near-memory": "8M", "store.near-min-item": "100",
+    ]
+
+    @Test func `every flag of a gateway sets its own setting`() async throws {
+        let usual = Recorder()
+        #expect(await run("gateway --seeds 10.0.0.1", usual.context()) == 0)
+        let defaults = try #require(usual.started)
+        for setting in SettingsTable.gateway {
+            let (recorder, value) = (Recorder(), try #require(Self.values[setting.key]))
+            #expect(await run("gateway --seeds 10.0.0.1 \(setting.flag) \(value)", recorder.context()) == 0)
+            let started = try #require(recorder.started, "\(recorder.complaints)")
+            #expect(setting.show(started) != setting.show(defaults), "\(setting.key)")
+        }
+    }
+
+    @Test func `the help of serve opens with an example and eight options with their defaults`() async throws {
+        let help = Henge.helpMessage(for: Serve.self, columns: 1000)
+        let example = try #require(help.split(separator: "\n").prefix(4).first { $0.hasPrefix("  henge serve ") })
+        #expect(await run(String(example.dropFirst("  henge ".count)), Recorder().context()) == 0)
+        let groups = help.components(separatedBy: "\n\n").drop { !$0.hasPrefix("USAGE:") }.dropFirst()
+        let titles: [String] = groups.map { group in String(group.prefix { $0 != ":" }) }
+        #expect(titles.starts(with: Setting.Group.allCases.map { $0.rawValue.uppercased() }))
+        let common = try #require(groups.first).components(separatedBy: "\n  --").dropFirst()
+        #expect(common.count == 8 && common.allSatisfy { $0.contains("(default: ") })
+        #expect(common.contains { $0.hasPrefix("memory ") && $0.hasSuffix("(default: 64MiB)") })
+    }
+
     @Test(arguments: ofNodes.map { ($0.key, $0.flag) })
     func `every flag sets its own setting`(_ key: String, _ flag: String) async throws {
-        let values = [
-            "name": "n7", "data-dir": "/tmp/n7", "workers": "5", "zone": "r2", "weight": "2.5",
-            "client.listen": "10.0.0.7", "client.max-connections": "77",
-            "client.listen-tls": "10.0.0.7 --tls-certificate c.pem --tls-key k.pem", "client.tls-certificate": "c.pem",
-            "client.tls-key": "k.pem", "client.tls-client-ca": "ca.pem", "client.tls-minimum": "1.3",
-            "client.unix-socket": "/run/henge.sock", "client.unix-mode": "0770", "client.users-file": "/etc/users",
-            "client.idle-timeout": "5m", "client.read-timeout": "150ms", "client.write-timeout": "150ms",
-            "cluster.name": "prod", "cluster.key-file": "/etc/key", "cluster.gateways-file": "/etc/gateways",
-            "cluster.max-gateway-links": "9",
-            "cluster.insecure": "", "witness": "", "cluster.gossip": "tcp",
-            "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
-            "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",
-            "cluster.fence-delay": "2s", "store.buffer-memory": "32M", "cluster.rebalance-rate": "50M",
-            "cluster.fill-delay": "5s", "cluster.finalize-delay": "2h", "store.memory": "1GiB",
-            "store.max-item-size": "2M", "stop.on-stop": "none", "admin.listen": "[::1]", "log.level": "debug",
-            "client.backlog": "77", "client.listings": "node", "cluster.cas-bits": "32",
-            "client.disable-flush-all": "", "client.disable-watch": "", "admin.hide-keys": "",
-            "store.compression": "lz4", "store.save-on-stop": "", "store.saved-lifetime": "10m", "stop.delay": "5s",
-            "admin.socket": "/run/a.sock", "admin.tokens-file": "/etc/tokens", "admin.metrics-listen": "0.0.0.0:9",
-            "admin.insecure": "", "admin.tls-certificate": "c.pem --admin-tls-key k.pem",
-            "admin.tls-key": "k.pem --admin-tls-certificate c.pem", "admin.prefix-separator": "/",
-            "cache-aside.prefixes": "user:", "cache-aside.wait": "50ms", "cache-aside.window": "1m",
-            "cache-aside.max-open-misses": "2000",
-            "disk.path": "/ssd --disk-size 1G", "disk.size": "1G --disk-path /ssd", "disk.min-item": "1K",
-            "disk.read-timeout": "100ms", "disk.write-budget": "1T",
-        ]
-        let value = try #require(values[key])
+        let value = try #require(Self.values[key])
         let recorder = Recorder()
         #expect(await run("config print \(flag) \(value)", recorder.context()) == 0)
         let lines = recorder.output.split(separator: "\n").filter { $0.hasSuffix("  # \(flag)") }

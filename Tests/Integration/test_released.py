@@ -6,6 +6,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import tempfile
 import time
 from collections.abc import Callable
 
@@ -13,7 +14,7 @@ import support
 from harness import clocks, disk, nodes
 from harness.gateways import Gateway
 from recipes import ClockCluster
-from released import directories, disk_file, interfaces, saved_store
+from released import directories, disk_file, interfaces, saved_store, settings
 from released.saved_store import Client
 from support import ClusterTest
 from test_disks import SmallDisks
@@ -207,6 +208,46 @@ class FullVolume(SmallDisks):
 class RecordedStoreOnFullVolumeTest(RecordedStoreTest):
     def make(self, count: int, **options) -> nodes.Cluster:
         return FullVolume(support.henge, count, **options)
+
+
+class SettingsTest(ClusterTest):
+    """Each setting of 0.4 has the default that it had, and takes the same value from its flag, variable and key."""
+
+    maxDiff = None
+    released = settings.recorded("0.4")
+
+    def test_defaults(self) -> None:
+        found = settings.printed(support.henge)
+        expected = {each.key: (each.default, "default") for each in self.released if each.default}
+        self.assertEqual({key: found.get(key) for key in expected}, expected)
+
+    def test_flags(self) -> None:
+        names, arguments, expected = interfaces.recorded("0.4"), [], {}
+        for each in self.released:
+            if f"flag henge serve {each.flag}" in names:
+                arguments.append(each.flag)
+            elif f"flag henge serve {each.flag} VALUE" in names:
+                # A list takes the flag once for each element.
+                arguments += [word for part in each.given.split(",") for word in (each.flag, part)]
+            else:
+                self.assertIn(f"flag henge gateway {each.flag} VALUE", names)
+                continue
+            expected[each.key] = (each.printed, each.flag)
+        found = settings.printed(support.henge, arguments)
+        self.assertEqual({key: found.get(key) for key in expected}, expected)
+
+    def test_variables(self) -> None:
+        found = settings.printed(support.henge, **{each.variable: each.given for each in self.released})
+        expected = {each.key: (each.printed, each.variable) for each in self.released}
+        self.assertEqual({key: found.get(key) for key in expected}, expected)
+
+    def test_file(self) -> None:
+        expected = {each.key: each.printed for each in self.released}
+        with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
+            file.writelines(f"{key} = {value}\n" for key, value in expected.items())
+            file.flush()
+            found = settings.printed(support.henge, ["--config", file.name])
+        self.assertEqual({key: found[key][0] for key in expected}, expected)
 
 
 class InterfaceTest(ClusterTest):

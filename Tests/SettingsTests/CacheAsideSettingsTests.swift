@@ -38,10 +38,18 @@ import Testing
 
     @Test(arguments: [
         "prefixes = true", "prefixes = [\"\"]", "wait = 250", "wait = \"6s\"", "window = 0", "window = \"11m\"",
-        "max-open-misses = 0",
+        "max-open-misses = 0", "hold-off = 2", "hold-off = \"61s\"", "except = [\"\"]", "observe = true",
     ])
     func `a bad value in the file is refused with its place`(line: String) {
         #expect(message { _ = try resolve(file: "[cache-aside]\n" + line) }.contains("n1.toml:2:1"))
+    }
+
+    @Test func `settings that would do nothing are reported`() throws {
+        #expect(message { _ = try resolve(flags: [flag("cache-aside.except", "*")]) }.contains("would leave no keys"))
+        let given = [flag("cache-aside.hold-off", "2s"), flag("cache-aside.except", "lock:")]
+        #expect(try resolve(flags: given).warnings.count == 2)
+        #expect(try resolve(flags: given + [flag("cache-aside.observe", "*")]).warnings.count == 1)
+        #expect(try resolve(flags: given + [flag("cache-aside.prefixes", "*")]).warnings == [])
     }
 
     @Test func `a reload takes all but the size of the table`() throws {

@@ -29,7 +29,7 @@ import Testing
         let resolved = try resolve(file: "[disk]\npath = \"/ssd\"\nsize = \"1G\"", flags: [flag("witness", "true")])
         let settings = resolved.settings.reducedToWitness
         #expect(settings.disk.file == nil && settings.savesOnStop && settings.rereplicationDelaySeconds == 900)
-        #expect(resolved.warnings == ["a witness stores no items, and does not use disk.path"])
+        #expect(resolved.warnings == ["a witness has no items or clients, and does not use disk.path, disk.size"])
     }
 
     @Test(arguments: [

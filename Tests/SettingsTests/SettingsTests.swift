@@ -68,6 +68,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cache-aside.window", "1m", "\"1m\""), ("cache-aside.max-open-misses", "2000", "2000"),
     ("disk.path", "/ssd", "\"/ssd\""), ("disk.size", "2G", "\"2G\""), ("disk.min-item", "1024", "1024"),
     ("disk.read-timeout", "100ms", "\"100ms\""), ("disk.write-budget", "1T", "\"1T\""),
+    ("cache-aside.observe", "*", "[\"*\"]"), ("cache-aside.except", "lock:", "[\"lock:\"]"),
+    ("cache-aside.hold-off", "2s", "\"2s\""), ("cluster.quarantine", "false", "false"),
     ("store.near-memory", "8M", "\"8M\""), ("store.near-min-item", "100", "100"),
 ]
 
@@ -104,9 +106,17 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.disablesFlush && settings.disablesWatch && settings.hidesKeys)
     #expect(settings.logLevel == .debug)
     #expect(
-        settings.cacheAside == .init(prefixes: ["page:", "user:"], waitMilliseconds: 0, windowMilliseconds: 60_000)
+        settings.cacheAside
+            == .init(
+                prefixes: ["page:", "user:"],
+                waitMilliseconds: 0,
+                windowMilliseconds: 60_000,
+                holdOffMilliseconds: 2000,
+                exceptions: ["lock:"],
+                observed: ["*"]
+            )
     )
-    #expect(settings.openMissesMax == 2000)
+    #expect(settings.openMissesMax == 2000 && !settings.quarantines)
     #expect(settings.disk.file == "/ssd/items" && settings.disk.sizeBytes == 2 << 30)
     #expect(settings.disk.itemBytesMin == 1024 && settings.disk.readTimeoutMilliseconds == 100)
     #expect(settings.disk.writeBudgetBytes == 1 << 40)

@@ -72,8 +72,12 @@ import Testing
         #expect(isFollowed(on, in: world) && world.failures == [])
     }
 
-    @Test func `before finalization it waits and proposes nothing, and then it comes on by itself`() throws {
-        let world = world(program: .second, seed: 73)
+    @Test(arguments: [ClusterVersion.second, .third])
+    func `before finalization it waits and proposes nothing, and then it comes on by itself`(
+        version: ClusterVersion
+    ) throws {
+        let on = version == .second ? self.on : CacheAsideSettings(prefixes: ["*"], exceptions: ["session:"])
+        let world = world(program: version, seed: 73)
         for index in world.nodes.indices {
             world.install(.newest, on: index)
             world.crash(index)

@@ -94,14 +94,13 @@ struct ManualPage: Sendable {
         body.section("DESCRIPTION")
         body.paragraph(ManualText.settings)
         var section: String?
-        for entry in SettingDescription.all {
-            let setting = entry.setting
+        for setting in SettingsTable.all {
             if setting.section != section {
                 section = setting.section
                 body.section(setting.section.isEmpty ? "TOP LEVEL" : "[\(setting.section)]")
             }
-            let value: String = entry.defaultValue.map { " = \($0)" } ?? ""
-            body.item(Roff.bold(setting.lastKey) + Roff.plain(value), entry.paragraph)
+            let value: String = setting.fixedDefault.map { " = \($0)" } ?? ""
+            body.item(Roff.bold(setting.lastKey) + Roff.plain(value), setting.paragraph)
         }
         body.section("SEE ALSO")
         body.line("\\fBhenge\\fR(1), \\fBhenge\\-serve\\fR(1), \\fBhenge\\-config\\fR(1)")

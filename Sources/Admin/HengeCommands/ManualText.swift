@@ -82,6 +82,8 @@ enum ManualText {
         the contents of the file again, but a new path needs a restart.
 
         A cluster-wide setting must have the same value on all nodes. If it names a file, the contents must match.
+
+        A node or witness warns about a setting that it does not use, and a gateway refuses it.
         """
 
     static let http = """

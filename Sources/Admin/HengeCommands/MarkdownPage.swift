@@ -91,35 +91,35 @@ enum MarkdownPage: String, CaseIterable, ExpressibleByArgument {
             "Configuration",
             """
             Use this page to look up every setting of a node: its key in the configuration file, its flag, its \
-            environment variable, its default, and whether it is reloadable or cluster-wide.
+            environment variable, its default, the roles that use it, and whether it is reloadable or cluster-wide.
             """
         )
         page.paragraphs(ManualText.settings)
         var section: String?
-        for entry in SettingDescription.all {
-            let setting = entry.setting
+        for setting in SettingsTable.all {
             if setting.section != section {
                 section = setting.section
                 page.heading(2, setting.section.isEmpty ? "Top level" : "The `[\(setting.section)]` table")
             }
             page.heading(3, Markdown.code(setting.key))
             page.paragraphs(ManualText.sentence(setting.help))
-            page.table(["Flag", "Variable", "Default", "Reloadable", "Cluster-wide"], [cells(of: entry)])
+            page.table(["Flag", "Variable", "Default", "Used by", "Reloadable", "Cluster-wide"], [cells(of: setting)])
         }
         return page.text
     }
 
-    private static func cells(of entry: SettingDescription) -> [String] {
-        var value = Markdown.inline(entry.computedDefault ?? "depends on the host")
-        if let fixed = entry.defaultValue { value = fixed == "\"\"" ? "not set" : Markdown.code(fixed) }
+    private static func cells(of setting: Setting) -> [String] {
+        var value = Markdown.inline(setting.computedDefault ?? "depends on the host")
+        if let fixed = setting.fixedDefault { value = fixed == "\"\"" ? "not set" : Markdown.code(fixed) }
         let reload: String
-        switch entry.reload {
+        switch setting.reload {
         case .nothing: reload = "no"
         case .value: reload = "yes"
         case .fileContents: reload = "file contents"
         }
-        let flag = Markdown.code(entry.setting.flag)
-        let variable = Markdown.code(entry.setting.environmentName)
-        return [flag, variable, value, reload, entry.isClusterWide ? "yes" : "no"]
+        let flag = Markdown.code(setting.flag)
+        let variable = Markdown.code(setting.environmentName)
+        let roles = setting.roles.map(\.rawValue).joined(separator: ", ")
+        return [flag, variable, value, roles, reload, setting.isClusterWide ? "yes" : "no"]
     }
 }

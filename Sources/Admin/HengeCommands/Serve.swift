@@ -8,10 +8,14 @@ struct Serve: ContextCommand {
         commandName: "serve",
         abstract: "Run a node.",
         discussion: """
+            Example: create a key, copy it to each host, and start a node on each:
+
+              henge keyring generate > cluster.key
+              henge serve --seeds host1,host2 --memory 4G --cluster-key-file cluster.key
+
             Flags override environment variables (such as HENGE_CLUSTER_SEEDS), which override the --config file. \
-            'henge config sample' documents every setting. 'henge config print' shows the effective values and their \
-            sources. memcached's options, such as -p, -l, -m, -c, -t, -I, -v and -o, are accepted too; those that Henge \
-            cannot follow are ignored with a warning, or refused.
+            'henge config sample' documents every setting, and 'henge config print' shows the effective values. \
+            memcached's options are accepted too; those that Henge cannot follow are ignored with a warning, or refused.
             """
     )
 

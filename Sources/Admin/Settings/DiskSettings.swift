@@ -5,7 +5,9 @@ package struct DiskSettings: Hashable, Sendable {
     static let rereplicationDelaySeconds = 15 * 60
     static let usualFileName = "items"
 
-    package private(set) var directory: String?
+    package internal(set) var directory: String? {
+        didSet { fileName = Self.usualFileName }
+    }
     /// Only memcached's `ext_path` chooses another name.
     private var fileName = usualFileName
     /// The most that the file may take; 0 if it is not set.
@@ -21,7 +23,8 @@ package struct DiskSettings: Hashable, Sendable {
     /// The path of the file; nil without the tier.
     package var file: String? { directory.map { $0 + ($0.utf8.last == UInt8(ascii: "/") ? "" : "/") + fileName } }
 
-    mutating func place(in directory: String?, fileName: String? = nil) {
-        (self.directory, self.fileName) = (directory, fileName ?? Self.usualFileName)
+    mutating func place(in directory: String?, fileName: String?) {
+        self.directory = directory
+        self.fileName = fileName ?? Self.usualFileName
     }
 }

@@ -62,15 +62,3 @@ package struct GivenPath: Hashable, Sendable {
         return starts.contains { "/~.#-".contains($0) } ? "a second path, a flag or a comment" : nil
     }
 }
-
-extension Setting {
-    /// Nil if the value is not a path.
-    var pathUse: GivenPath.Use? {
-        switch key {
-        case "data-dir": .data(suffix: "/node.json")
-        case "disk.path": .data(suffix: "/" + DiskSettings.usualFileName)
-        case "client.unix-socket", "admin.socket": .output
-        default: NodeSettings.fileSettings.contains { $0.key == key } ? .input : nil
-        }
-    }
-}

@@ -98,3 +98,8 @@ package struct HostFacts: Hashable, Sendable {
     /// Where directories with admin sockets are: those of units, and those of nodes that this user has started.
     package var socketParents: [String] { ["/run/henge", stateParent] }
 }
+
+extension HostFacts {
+    /// A fixed host, which keeps the help, the sample and the manual the same on every machine.
+    package static let example = HostFacts(name: "n1", processors: 4, isRoot: true)
+}

@@ -68,6 +68,10 @@ extension NodeSettings {
         list.check(!isGateway || !seeds.isEmpty, "a gateway needs the cluster addresses of some nodes: pass --seeds")
         // The highest number in a hello is that of the link for the topology.
         list.check(!isGateway || workers < Self.workersMax, "a gateway has at most \(Self.workersMax - 1) workers")
+        list.check(
+            !cacheAside.exceptions.contains(CacheAsideSettings.allKeys),
+            "cache-aside.except has '*', which would leave no keys: list prefixes such as 'session:'"
+        )
         if isGateway { checkNearCache(&list) } else { checkDisk(&list) }
         checkListeners(&list)
         checkAdmin(&list)
@@ -81,12 +85,15 @@ extension NodeSettings {
         if tlsListen.isEmpty, tlsCertificate != nil {
             warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }
-        if gatewayKeyFile != nil, !isGateway {
-            warnings.append(
-                "cluster.gateway-key-file is for gateways only; nodes list the keys in cluster.gateways-file"
-            )
+        if gatewayKeyFile != nil, gatewaysFile == nil, !isGateway {
+            warnings.append("nodes list their gateways' keys in cluster.gateways-file, which is not set")
         }
-        if disk.directory != nil, isWitness { warnings.append("a witness stores no items, and does not use disk.path") }
+        if cacheAside.holdOffMilliseconds > 0, !cacheAside.isProtecting {
+            warnings.append("cache-aside.hold-off is set, but no keys are protected: set cache-aside.prefixes")
+        }
+        if !cacheAside.exceptions.isEmpty, !cacheAside.isOn {
+            warnings.append("cache-aside.except has no effect alone: set cache-aside.prefixes or cache-aside.observe")
+        }
         if disk.directory != nil, disk.itemBytesMin >= itemBytesMax {
             warnings.append("disk.min-item is not below store.max-item-size, so the disk tier stays empty: lower it")
         }

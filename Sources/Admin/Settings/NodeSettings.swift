@@ -2,18 +2,13 @@ package import ClusterCore
 
 // Settings of a node.
 //
-// The problem: the same forty words appear as keys of a file, as environment variables, as flags, in a sample, in a
-// printed configuration and in error messages, and whatever is written down more than once drifts apart. Reading them
-// where they are used fails for another reason: nobody can say any more where a value came from.
+// A setting appears as a key of the file, an environment variable and a flag, and in the help, the sample and the
+// reference. Lists that repeat it drift apart, so `SettingsTable` declares it once, and all else derives from that.
 //
-// The idea: `SettingsTable` names every setting once, with its key path, flag, kind, default and help. Keys of the
-// file, names of environment variables, the sample and the printed configuration are derived from it. Four layers
-// (defaults, file, environment, flags) are reduced to pairs of setting and value, applied in order, and the last one
-// that spoke is remembered as the origin. `validate()` looks at the result as a whole and names what contradicts.
+// Four layers (defaults, file, environment, flags) are reduced to pairs of setting and value and applied in order. The
+// last layer that sets a value is recorded as its origin. `validate()` then checks the result for contradictions.
 
-/// Everything one node is told before it starts.
-///
-/// `clusterName`, `replicas` and `partition` must be equal on all nodes of a cluster; the rest is a node's own.
+/// The values of all settings of a node or gateway, with their defaults.
 package struct NodeSettings: Hashable, Sendable {
     /// The node's name, unique in its cluster. 1 to 63 letters, digits, `.`, `_`, `-`. The host's name by default.
     package var name: String
@@ -176,6 +171,8 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// How long a node may be unreachable before it is fenced; within `ClusterSettings.fenceDelayMillisecondsRange`.
     package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
+    /// Whether a sick node is quarantined. Otherwise there is only a warning.
+    package var quarantines = true
 
     /// How long all members must be up and support a new cluster version before the upgrade is finalized, in seconds.
     package var finalizeDelaySeconds = 24 * 3600
@@ -213,6 +210,11 @@ package struct NodeSettings: Hashable, Sendable {
         if host.runtimeDirectory == nil { adminSocket = "" }
     }
 
+    /// The defaults on `HostFacts.example`.
+    package static let example = NodeSettings(host: .example)
+
+    package var role: Setting.Role { isGateway ? .gateway : isWitness ? .witness : .node }
+
     /// The least memory with which a node works, in bytes.
     package static let memoryBytesMin = 8 << 20
     /// The most places to listen for clients.
@@ -248,21 +250,7 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// Takes what may change while a node runs.
     package mutating func takeLive(from newer: NodeSettings) {
-        maxConnections = newer.maxConnections
-        maxGatewayLinks = newer.maxGatewayLinks
-        idleTimeoutSeconds = newer.idleTimeoutSeconds
-        rereplicationDelaySeconds = newer.rereplicationDelaySeconds
-        rebalanceBytesPerSecond = newer.rebalanceBytesPerSecond
-        finalizeDelaySeconds = newer.finalizeDelaySeconds
-        replicas = newer.replicas
-        partition = newer.partition
-        fenceDelayMilliseconds = newer.fenceDelayMilliseconds
-        casBits = newer.casBits
-        cacheAside = newer.cacheAside
-        stopDelaySeconds = newer.stopDelaySeconds
-        savesOnStop = newer.savesOnStop
-        compression = newer.compression
-        logLevel = newer.logLevel
+        for setting in SettingsTable.all where setting.reload == .value { setting.field.copy(newer, &self) }
     }
 
     /// The hosts that are named, by a name or an address, with the settings that name them.
@@ -272,18 +260,12 @@ package struct NodeSettings: Hashable, Sendable {
             + seeds.map { ("cluster.seeds", $0.host) } + (advertise.map { [("cluster.advertise", $0)] } ?? [])
     }
 
-    /// The settings that name a file which must be there before a node starts.
-    static let fileSettings: [(key: String, path: any KeyPath<NodeSettings, String?> & Sendable)] = [
-        ("client.tls-certificate", \.tlsCertificate), ("client.tls-key", \.tlsKey),
-        ("client.tls-client-ca", \.tlsClientAuthority), ("client.users-file", \.usersFile),
-        ("cluster.key-file", \.clusterKeyFile), ("cluster.gateways-file", \.gatewaysFile),
-        ("cluster.gateway-key-file", \.gatewayKeyFile), ("admin.tokens-file", \.tokensFile),
-        ("admin.tls-certificate", \.adminCertificate), ("admin.tls-key", \.adminKey),
-    ]
-
-    /// Those files, with the settings that name them.
+    /// The files that must exist before the process starts, with the settings that name them.
     package var files: [(key: String, path: String)] {
-        Self.fileSettings.compactMap { key, path in self[keyPath: path].map { (key, $0) } }
+        SettingsTable.all.compactMap { setting in
+            guard let path = setting.field.inputFile?(self) else { return nil }
+            return (setting.key, path)
+        }
     }
 
     /// Each worker's share of `bufferBytes`.

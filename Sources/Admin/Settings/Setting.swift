@@ -1,55 +1,108 @@
 /// One setting: a row of `SettingsTable`.
 package struct Setting: Sendable {
-    /// What a value is, for help and for checks beside the table.
-    package enum Kind: String, Hashable, Sendable {
+    /// How flags and variables treat a value.
+    package enum Kind: Hashable, Sendable {
+        /// Quotes and whitespace can be part of it.
         case text
-        case place
-        case places
-        case prefixes
-        case integer
-        case decimal
-        case bytes
-        case seconds
-        case milliseconds
-        case choice
-        case boolean
+        /// A repeated flag adds to it.
+        case list
+        /// A number, a choice or an address.
+        case word
+    }
+
+    /// Whether the nodes of a cluster must agree on a setting, and what checks that.
+    package enum Scope: Hashable, Sendable {
+        case local
+        /// `henge status` and `henge doctor` report a difference. It needs no other code.
+        case compared
+        /// It has a check of its own: in the handshake, or in `ChangeableSettings.compared`.
+        case checked
+        /// It is part of `ClusterSettings`. The cluster log records it when all members agree, and gateways follow that.
+        case adopted
+    }
+
+    /// What `henge reload` does with a setting.
+    package enum Reload: Hashable, Sendable {
+        /// A change needs a restart.
+        case nothing
+        case value
+        /// The file is read again, but a new path needs a restart.
+        case fileContents
+    }
+
+    /// What a process runs as.
+    package enum Role: String, CaseIterable, Hashable, Sendable {
+        /// A member that stores items.
+        case node
+        case witness
+        case gateway
+    }
+
+    /// A heading of `--help`.
+    package enum Group: String, CaseIterable, Hashable, Sendable {
+        case common = "Common options"
+        case clients = "Clients"
+        case security = "Security"
+        case cluster = "Cluster"
+        case storage = "Storage"
+        case cacheAside = "Cache-aside"
+        case operation = "Operation"
     }
 
     /// The key path in the file: `name`, `cluster.replicas`.
     package let key: String
-    /// The long flag of `henge serve`.
+    /// With its dashes.
     package let flag: String
-    package let kind: Kind
-    /// The unit of a plain number, empty where there is none.
-    package let unit: String
-    /// One line for the sample and the manual.
-    package let help: String
-    /// Whether the default depends on the host or on other settings.
-    package let isDefaultComputed: Bool
-    /// Puts a value into its place. Throws what is wrong with the value, without saying where it came from.
-    let apply: @Sendable (SettingValue, inout NodeSettings) throws(SettingsError) -> Void
-    /// The value as the file writes it.
-    package let show: @Sendable (NodeSettings) -> String
+    let field: SettingField
+    package let group: Group
+    /// The roles that use it. A gateway refuses any other setting, and a member warns that it ignores it.
+    package let roles: [Role]
+    package let scope: Scope
+    package let reload: Reload
+    /// How a node's default is chosen, if it depends on the host or on other settings.
+    package let computedDefault: String?
+    private let summary: String
+    /// The text for `henge gateway --help`.
+    package let gatewayHelp: String
 
+    /// - Parameters:
+    ///   - help: without what the other arguments say already.
+    ///   - gatewayHelp: where `help` does not fit a gateway. With `computedDefault`, it must state the gateway's default.
     init(
         _ key: String,
         _ flag: String,
-        _ kind: Kind,
-        unit: String = "",
+        _ field: SettingField,
+        group: Group,
+        roles: [Role] = Role.allCases,
+        scope: Scope = .local,
+        reload: Reload = .nothing,
         help: String,
-        computed: Bool = false,
-        show: @escaping @Sendable (NodeSettings) -> String,
-        apply: @escaping @Sendable (SettingValue, inout NodeSettings) throws(SettingsError) -> Void
+        gatewayHelp: String? = nil,
+        computedDefault: String? = nil
     ) {
-        self.key = key
-        self.flag = flag
-        self.kind = kind
-        self.unit = unit
-        self.help = help
-        self.isDefaultComputed = computed
-        self.show = show
-        self.apply = apply
+        (self.key, self.flag, self.field) = (key, flag, field)
+        (self.group, self.roles, self.scope, self.reload) = (group, roles, scope, reload)
+        (summary, self.gatewayHelp, self.computedDefault) = (help, gatewayHelp ?? help, computedDefault)
     }
+
+    package var kind: Kind { field.kind }
+    /// What the help calls a value; empty if the flag takes none.
+    package var valueName: String { field.valueName }
+    /// Nil if the value is not a path.
+    package var pathUse: GivenPath.Use? { field.pathUse }
+    package var isClusterWide: Bool { scope != .local }
+
+    /// The text for `henge serve --help`, the sample and the manual.
+    package var help: String {
+        switch scope {
+        case .local: roles == [.gateway] ? "for 'henge gateway' only: \(summary)" : summary
+        case .compared, .checked: "\(summary); must be the same on all nodes"
+        case .adopted: "\(summary); the cluster adopts a new value when all members have it"
+        }
+    }
+
+    /// The value as the file writes it.
+    package func show(_ settings: NodeSettings) -> String { field.show(settings) }
 
     /// The environment variable: `HENGE_CLUSTER_REPLICAS`.
     package var environmentName: String {

@@ -52,12 +52,6 @@ package enum SettingValue: Hashable, Sendable {
         }
     }
 
-    /// Any text; nil where it is empty.
-    func asOptionalString() throws(SettingsError) -> String? {
-        let text = try asString()
-        return text.isEmpty ? nil : text
-    }
-
     /// Permissions of a file, in octal.
     func asMode() throws(SettingsError) -> Int {
         // TOML's 0o770 arrives as 504, like the digits 504. No octal literal of a mode reaches 600.

@@ -3,9 +3,7 @@ package enum SettingsDocument {
     /// A file with every setting at its default, explained and commented out.
     ///
     /// - Parameter host: whose defaults are shown; an example's where it is left out.
-    package static func sample(
-        host: HostFacts = HostFacts(name: "n1", processors: 4, isRoot: true)
-    ) -> String {
+    package static func sample(host: HostFacts = .example) -> String {
         let defaults = NodeSettings(host: host)
         let head = """
             # Settings of a Henge node. Flags override environment variables, which override this file.
@@ -15,7 +13,8 @@ package enum SettingsDocument {
             """
         return head
             + render { setting in
-                comment("\(setting.help) (\(setting.flag), \(setting.environmentName))")
+                let computed = setting.computedDefault.map { "; defaults to \($0)" } ?? ""
+                return comment("\(setting.help)\(computed) (\(setting.flag), \(setting.environmentName))")
                     + "#\(setting.lastKey) = \(setting.show(defaults))"
             }
     }

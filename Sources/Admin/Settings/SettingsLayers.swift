@@ -139,21 +139,16 @@ package struct SettingsLayers: Sendable {
             )
         }
         resolved.deriveDefaults()
-        for setting in SettingsTable.all
-        where isGateway && !SettingsTable.gateway.contains(where: { $0.key == setting.key }) {
-            guard let origin = resolved.origins[setting.key] else { continue }
-            let remedy =
-                setting.section == "cache-aside"
-                ? ", which follows the cluster: remove it here, and set it on all nodes" : ": remove it"
-            faults.append(SettingsError("\(setting.key) does not apply to a gateway\(remedy)").at(origin))
-        }
+        let unused = UnusedSettings(by: resolved.settings.role, origins: resolved.origins)
+        faults += unused.faults
+        resolved.notes += unused.warnings
         return (resolved, faults + resolved.settings.faults)
     }
 
     /// A relative path to a file is relative to the working directory if the file is there, and else to the settings file.
     private func located(_ value: SettingValue, of setting: Setting) -> SettingValue {
         guard case .string(let path) = value, !path.isEmpty, !path.hasPrefix("/"),
-            NodeSettings.fileSettings.contains(where: { $0.key == setting.key }), !hasFile(path),
+            setting.field.inputFile != nil, !hasFile(path),
             let name = file?.name, let slash = name.lastIndex(of: "/"), hasFile(name[...slash] + path)
         else { return value }
         return .string(name[...slash] + path)
@@ -279,7 +274,7 @@ package struct ResolvedSettings: Sendable {
             if cleansPath, let use = setting.pathUse {
                 value = .text(try path(value.asString(), for: use, named: setting.key))
             }
-            try setting.apply(value, &settings)
+            try setting.field.apply(value, &settings)
         } catch {
             if case .file = origin { throw error.at("\(origin): \(setting.key)") }
             throw error.at(origin)

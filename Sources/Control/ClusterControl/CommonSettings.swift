@@ -1,5 +1,16 @@
 import ClusterCore
 
+/// A setting that nodes compare by its line in `ChangeableSettings.all`.
+package struct ComparedSetting: Hashable, Sendable {
+    let key: String
+    let defaultValue: String
+    let concernsWitnesses: Bool
+
+    package init(key: String, defaultValue: String, concernsWitnesses: Bool) {
+        (self.key, self.defaultValue, self.concernsWitnesses) = (key, defaultValue, concernsWitnesses)
+    }
+}
+
 /// A node's values of the files and settings that must be equal on all nodes, as words `key=value`. A file's value is a hash.
 struct CommonSettings: Hashable, Sendable {
     /// Node reports have a digest for each, in this order.
@@ -24,11 +35,11 @@ struct CommonSettings: Hashable, Sendable {
         var concernsWitnesses: Bool { self == .tokensFile || self == .cluster }
     }
 
-    /// The settings that `ChangeableSettings.compared` lacks, because earlier releases compare that text as a whole.
-    private static let further: [(key: String, group: Group)] = [
-        ("client.disable-flush-all", .client), ("client.disable-watch", .client), ("client.listings", .client),
-        ("admin.prefix-separator", .client),
-        ("cluster.finalize-delay", .cluster), ("store.save-on-stop", .cluster), ("admin.hide-keys", .cluster),
+    /// Release 0.4 digests these further settings, in this order. Any other counts only while it is not at its default, so
+    /// that the digests of two releases agree. The list is part of the format of node reports, and never grows.
+    private static let alwaysDigested = [
+        "client.disable-flush-all", "client.disable-watch", "client.listings", "admin.prefix-separator",
+        "cluster.finalize-delay", "store.save-on-stop", "admin.hide-keys",
     ]
     /// What digests leave out: the release, and the settings that the cluster adopts, which have a warning of their own.
     private static let undigested: Set<String> = ["version", "replicas", "partition", "fence-delay", "cas-bits"]
@@ -37,6 +48,7 @@ struct CommonSettings: Hashable, Sendable {
         var key: String
         var value: String
         var group: Group
+        var isDigested: Bool
         var isFurther = false
 
         var word: String { "\(key)=\(value)" }
@@ -45,30 +57,42 @@ struct CommonSettings: Hashable, Sendable {
     private var entries: [Entry] = []
 
     /// The arguments are those of `ChangeableSettings`.
-    init(compared: String, all: String) {
+    init(compared: String, all: String, further: [ComparedSetting]) {
         for word in compared.split(separator: " ") {
             let key = String(word.prefix { $0 != "=" })
             let group = Group.allCases.first { $0.file.map { $0 + "-file" } == key } ?? .cluster
-            entries.append(Entry(key: key, value: String(word.dropFirst(key.count + 1)), group: group))
+            let value = String(word.dropFirst(key.count + 1))
+            entries.append(Entry(key: key, value: value, group: group, isDigested: !Self.undigested.contains(key)))
         }
         let lines = all.split(separator: "\n")
-        for (key, group) in Self.further {
-            guard let line = lines.first(where: { $0.hasPrefix(key + " = ") }) else { continue }
-            entries.append(Entry(key: key, value: String(line.dropFirst(key.count + 3)), group: group, isFurther: true))
+        let first = Self.alwaysDigested.compactMap { key in further.first { $0.key == key } }
+        for setting in first + further.filter({ !first.contains($0) }) {
+            guard let line = lines.first(where: { $0.hasPrefix(setting.key + " = ") }) else { continue }
+            let value = String(line.dropFirst(setting.key.count + 3))
+            entries.append(
+                Entry(
+                    key: setting.key,
+                    value: value,
+                    group: setting.concernsWitnesses ? .cluster : .client,
+                    isDigested: first.contains(setting) || value != setting.defaultValue,
+                    isFurther: true
+                )
+            )
         }
     }
 
     /// One for each group.
     var digests: [UInt16] {
         Group.allCases.map { group in
-            let digested = entries.filter { $0.group == group && !Self.undigested.contains($0.key) }
+            let digested = entries.filter { $0.group == group && $0.isDigested }
             return Self.digest(of: digested.map(\.word).joined(separator: " "))
         }
     }
 
     /// Nil without settings to compare, as in simulations.
     static func digests(of settings: ChangeableSettings) -> [UInt16]? {
-        settings.compared.isEmpty ? nil : CommonSettings(compared: settings.compared, all: settings.all).digests
+        if settings.compared.isEmpty { return nil }
+        return CommonSettings(compared: settings.compared, all: settings.all, further: settings.furtherCompared).digests
     }
 
     static func digest(of text: String) -> UInt16 { UInt16(truncatingIfNeeded: KeyHash.hash(Array(text.utf8))) }

@@ -21,6 +21,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var compared = ""
     /// All settings, as lines `key = value`, for other nodes to show.
     package var all = ""
+    /// Those of them that must be equal too. `compared` lacks them, because earlier releases compare that text as a whole.
+    package var furtherCompared: [ComparedSetting] = []
     /// For how long all members must support a new cluster version before the leader raises it.
     package var finalizeDelayMilliseconds: UInt64 = 24 * 3600 * 1000
     /// This node's own values, if they were reloaded. The cluster adopts them when all members agree.

@@ -73,20 +73,14 @@ extension ControlPlane {
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
         condition.replicas = replicas
-        condition.settingsWarnings = settingsDifferences.map {
+        let differences = settingsDifferences.filter { !isJustUnlocked($0.settings, now: now.instant) }
+        condition.settingsWarnings = differences.map {
             """
             \($0.name) is configured with \($0.settings.text), but the cluster uses \(profiles.settings.text): set the \
             same values on all nodes, then run 'henge reload' on each changed node
             """
         }
-        if isCacheAsideAwaitingUpgrade {
-            condition.settingsWarnings.append(
-                """
-                cache-aside is configured but off, because it needs cluster version \(ClusterVersion.third): upgrade all \
-                nodes and gateways, then run 'henge upgrade finalize'
-                """
-            )
-        }
+        if isCacheAsideAwaitingUpgrade { condition.settingsWarnings.append(cacheAsideUpgradeWarning) }
         condition.strangers = membership.strangers(now: now.instant)
         if isCompressionAwaitingUpgrade {
             condition.settingsWarnings.append(

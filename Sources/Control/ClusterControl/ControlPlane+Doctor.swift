@@ -49,6 +49,7 @@ extension ControlPlane {
             own: membership.ownRecord,
             settings: configuration.changeable.compared,
             allSettings: configuration.changeable.all,
+            furtherCompared: configuration.changeable.furtherCompared,
             usesDatagrams: configuration.usesDatagrams,
             members: checker.members,
             seeds: membership.seedContacts,

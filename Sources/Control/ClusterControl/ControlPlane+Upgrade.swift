@@ -30,9 +30,22 @@ extension ControlPlane {
     /// The part of `configuredSettings` that the cluster version allows. Nodes report, compare and propose only this.
     var ownSettings: ClusterSettings { configuredSettings.limited(to: clusterVersion) }
 
-    /// Whether this node is configured with cache-aside, in a cluster whose version cannot have it.
+    /// Whether this node has cache-aside settings that need a newer cluster version.
     var isCacheAsideAwaitingUpgrade: Bool {
-        configuration.changeable.cacheAside.isOn && clusterVersion < .third && leaseUntil.nanoseconds > 0
+        clusterVersion < configuration.changeable.cacheAside.requiredVersion && leaseUntil.nanoseconds > 0
+    }
+
+    var cacheAsideUpgradeWarning: String {
+        let configured = configuration.changeable.cacheAside
+        let subject =
+            configured.requiredVersion < .fourth || clusterVersion < .third
+            ? "cache-aside is configured but off, because it needs"
+            : "cache-aside.hold-off, cache-aside.observe and the prefixes that cache-aside.except narrows are off, "
+                + "because they need"
+        return """
+            \(subject) cluster version \(configured.requiredVersion): upgrade all nodes and gateways, then run \
+            'henge upgrade finalize'
+            """
     }
 
     /// Off while the node may still return to release 0.4, which cannot read compressed items.
@@ -96,6 +109,15 @@ extension ControlPlane {
         presentMembers.contains { $0.record.isLiving && hasPartialReport($0.index) }
     }
 
+    /// Whether these settings differ from the cluster's only in what the finalization of a moment ago has allowed. Members
+    /// report that part only once they have learned of the new version.
+    func isJustUnlocked(_ settings: ClusterSettings, now: Instant) -> Bool {
+        guard let raise = profiles.lastRaise, raise.from >= .third,
+            now.milliseconds(since: raise.at) < Self.staleReportMilliseconds
+        else { return false }
+        return settings != profiles.settings && settings.limited(to: raise.from) == profiles.settings
+    }
+
     /// Whether all members are up and have these settings.
     private func areAgreed(_ settings: ClusterSettings) -> Bool {
         presentMembers.allSatisfy { $0.record.isLiving && reportedSettings($0.index) == settings }
@@ -117,7 +139,7 @@ extension ControlPlane {
     }
 
     mutating func setVersion(_ version: ClusterVersion, _ call: inout ControlCall) {
-        profiles.setVersion(version)
+        profiles.setVersion(version, now: call.now.instant)
         call.effects.append(.storeVersion(version))
         publisher.invalidate(dueAt: call.now.instant)
     }
@@ -252,6 +274,7 @@ extension ControlPlane {
         // After a finalization, cache-aside comes on by itself.
         let differsInCacheAside = own != profiles.settings && own.withoutCacheAside == profiles.settings
         if differsInCacheAside, awaitsTaggedReports || areAgreed(own) { return }
+        if isJustUnlocked(own, now: call.now.instant) { return }
         if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
     }
 

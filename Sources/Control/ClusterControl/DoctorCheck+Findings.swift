@@ -75,8 +75,8 @@ extension DoctorCheck {
         from member: CheckedMember
     ) -> [(group: CommonSettings.Group, here: [String], there: [String])] {
         guard let reply = member.reply else { return [] }
-        let ours = CommonSettings(compared: settings, all: allSettings)
-        let theirs = CommonSettings(compared: reply.settings, all: reply.allSettings)
+        let ours = CommonSettings(compared: settings, all: allSettings, further: furtherCompared)
+        let theirs = CommonSettings(compared: reply.settings, all: reply.allSettings, further: furtherCompared)
         let hasWitness = member.record.isWitness || own.isWitness
         return CommonSettings.Group.allCases.compactMap { group in
             let here = ours.words(of: group, comparedWith: theirs, isUpgrading: isUpgrading)

@@ -51,6 +51,8 @@ package struct DoctorCheck: Hashable, Sendable {
     package var settings: String
     /// All of them, as lines `key = value`.
     package var allSettings = ""
+    /// See `ChangeableSettings`.
+    package var furtherCompared: [ComparedSetting] = []
     package var usesDatagrams: Bool
     /// It has no cluster so far, and calls its seeds; nil where it is part of one.
     package var seeking: MembershipSeeking?

@@ -8,6 +8,8 @@ struct ProfileTracker: Sendable {
     private(set) var settings: ClusterSettings
     /// When `settings` last changed.
     private(set) var adoptedAt: Instant?
+    /// When `version` last rose in this process, and what it was before.
+    private(set) var lastRaise: (from: ClusterVersion, at: Instant)?
     var upgrades = UpgradeWatch()
     /// The differing own settings that were last warned about.
     private var warnedSettings: ClusterSettings?
@@ -21,7 +23,10 @@ struct ProfileTracker: Sendable {
         self.retryMilliseconds = retryMilliseconds
     }
 
-    mutating func setVersion(_ version: ClusterVersion) { self.version = version }
+    mutating func setVersion(_ version: ClusterVersion, now: Instant) {
+        if version > self.version { lastRaise = (self.version, now) }
+        self.version = version
+    }
 
     /// Returns whether the settings have changed.
     mutating func adopt(_ settings: ClusterSettings, now: Instant) -> Bool {

@@ -117,10 +117,13 @@ package final class EventLog: Sendable {
                     "replicas": "\(settings.replicas)", "partition": "\(settings.partition.rawValue)",
                     "fence-delay": "\(settings.fenceDelayMilliseconds)ms",
                     "cas-bits": settings.hasShortUniques ? "32" : "64",
-                    "cache-aside": settings.cacheAside.isOn
+                    "cache-aside": settings.cacheAside.isProtecting
                         ? "\(settings.cacheAside.prefixes.joined(separator: ","))" : "off",
                     "cache-aside.wait": "\(settings.cacheAside.waitMilliseconds)ms",
                     "cache-aside.window": "\(settings.cacheAside.windowMilliseconds)ms",
+                    "cache-aside.hold-off": "\(settings.cacheAside.holdOffMilliseconds)ms",
+                    "cache-aside.except": .string(settings.cacheAside.exceptions.joined(separator: ",")),
+                    "cache-aside.observe": .string(settings.cacheAside.observed.joined(separator: ",")),
                 ]
             )
         case .settingsDiffer(let difference):
@@ -129,7 +132,9 @@ package final class EventLog: Sendable {
                 metadata: ["difference": "\(difference)"]
             )
         case .cacheAsideAwaitsUpgrade:
-            logger.warning("cache-aside is configured but stays off until 'henge upgrade finalize'")
+            logger.warning(
+                "cache-aside settings that need a newer cluster version stay off until 'henge upgrade finalize'"
+            )
         case .logFailed:
             logger.error(
                 "cannot write the cluster log to disk; this node does not vote until the disk is repaired or has space",

@@ -150,6 +150,7 @@ package final class RunningSettings: Sendable {
         live.control.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         live.control.hasShortUniques = settings.casBits == .short
         live.control.cacheAside = settings.cacheAside
+        live.control.quarantines = settings.quarantines
         // Earlier releases compare this text as a whole, so its words cannot change.
         var compared = [
             "version=\(Release.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
@@ -173,6 +174,13 @@ package final class RunningSettings: Sendable {
         }
         live.control.compared = compared.joined(separator: " ")
         live.control.all = resolved.values(in: settings).map { "\($0.key) = \($0.value)" }.joined(separator: "\n")
+        live.control.furtherCompared = SettingsTable.all.filter { $0.scope == .compared }.map {
+            ComparedSetting(
+                key: $0.key,
+                defaultValue: $0.show(.example),
+                concernsWitnesses: $0.roles.contains(.witness)
+            )
+        }
         return live
     }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Records the interfaces, the data directories, a saved store and a disk tier of a release: record.py NAME.
+"""Records the interfaces, settings, data directories, a saved store and a disk tier of a release: record.py NAME.
 
 Add the release to ops/build-release, and run this once. Never record a release again to make a test pass.
 """
@@ -16,7 +16,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "Tests/Integration"), str(ROOT / "cluster")]
 
-from released import directories, disk_file, interfaces, saved_store  # noqa: E402
+from released import directories, disk_file, interfaces, saved_store, settings  # noqa: E402
 
 # Names that depend on timing are dropped by keeping only those that all runs have.
 RUNS = 3
@@ -49,6 +49,7 @@ def main() -> None:
         for count in directories.SIZES:
             directories.record(program, release, count)
         directories.record_configured(program, release)
+        settings.record(program, release)
         saved_store.record(program, release)
         disk_file.record(program, release)
     except BaseException:

@@ -21,6 +21,7 @@ package struct GatewayLink: Sendable {
     /// Who calls. A new link of the same caller replaces the old one, whose unread requests the gateway sends again.
     package let caller: (gateway: NodeID, worker: UInt8)
     private let access: GatewayAccess
+    private let supportedVersion: ClusterVersion
     private let frameBytesMax: Int
     /// The rest of a frame that is too long.
     private var skippedBytes = 0
@@ -31,6 +32,7 @@ package struct GatewayLink: Sendable {
         self.number = number
         caller = (hello.node, hello.worker)
         self.access = access
+        supportedVersion = hello.supportedVersion
         // A flush lists each slice in six bytes.
         frameBytesMax = max(itemBytesMax, 6 * Slice.count) + Self.headBytes
     }
@@ -93,7 +95,7 @@ package struct GatewayLink: Sendable {
             } else {
                 let request = try TopologyRequest(body)
                 report = request.report ?? report
-                feed.serve(request, link: number, plane.topology, &turn)
+                feed.serve(request, link: number, supported: supportedVersion, plane.topology, &turn)
             }
         }
         return consumed

@@ -1,0 +1,192 @@
+import ClusterCore
+
+/// Where `NodeSettings` keeps a setting's value, and how the value is parsed and printed.
+struct SettingField: Sendable {
+    typealias Path<Value> = any WritableKeyPath<NodeSettings, Value> & Sendable
+
+    let kind: Setting.Kind
+    /// What the help calls a value; empty if the flag takes none.
+    let valueName: String
+    /// The value as the file writes it.
+    let show: @Sendable (NodeSettings) -> String
+    /// Throws what is wrong with the value, without saying where it came from.
+    let apply: @Sendable (SettingValue, inout NodeSettings) throws(SettingsError) -> Void
+    let copy: @Sendable (_ from: NodeSettings, _ to: inout NodeSettings) -> Void
+    /// Nil if the value is not a path.
+    private(set) var pathUse: GivenPath.Use?
+    /// The path of a file that must exist before the process starts; nil for other settings.
+    private(set) var inputFile: (@Sendable (NodeSettings) -> String?)?
+
+    /// - Parameter parse: also gets the settings so far.
+    init<Value: Sendable>(
+        _ path: Path<Value>,
+        _ kind: Setting.Kind,
+        _ valueName: String,
+        show: @escaping @Sendable (Value) -> String,
+        parse: @escaping @Sendable (SettingValue, NodeSettings) throws(SettingsError) -> Value
+    ) {
+        (self.kind, self.valueName) = (kind, valueName)
+        self.show = { show($0[keyPath: path]) }
+        apply = { value, settings throws(SettingsError) in
+            let parsed = try parse(value, settings)
+            settings[keyPath: path] = parsed
+        }
+        copy = { from, to in to[keyPath: path] = from[keyPath: path] }
+    }
+
+    /// The same field, with a value that `GivenPath` cleans.
+    func asPath(_ use: GivenPath.Use) -> Self {
+        var field = self
+        field.pathUse = use
+        return field
+    }
+
+    static func text(_ path: Path<String>, _ valueName: String) -> Self {
+        Self(path, .text, valueName, show: quoted) { value, _ throws(SettingsError) in try value.asString() }
+    }
+
+    /// - Parameter unset: the text that stands for nil.
+    static func optionalText(_ path: Path<String?>, _ valueName: String, unset: String = "") -> Self {
+        Self(
+            path,
+            .text,
+            valueName,
+            show: { quoted($0 ?? unset) },
+            parse: { value, _ throws(SettingsError) in
+                let text = try value.asString()
+                return text == unset ? nil : text
+            }
+        )
+    }
+
+    /// A file that the process reads.
+    static func file(_ path: Path<String?>) -> Self {
+        var field = optionalText(path, "FILE").asPath(.input)
+        field.inputFile = { $0[keyPath: path] }
+        return field
+    }
+
+    /// Without a `valueName`, the flag takes no value and means true.
+    static func boolean(_ path: Path<Bool>, _ valueName: String = "") -> Self {
+        Self(
+            path,
+            .word,
+            valueName,
+            show: { String($0) },
+            parse: { value, _ throws(SettingsError) in try value.asBoolean() }
+        )
+    }
+
+    static func integer(_ path: Path<Int>, in range: ClosedRange<Int>) -> Self {
+        Self(
+            path,
+            .word,
+            "N",
+            show: { String($0) },
+            parse: { value, _ throws(SettingsError) in try value.asInteger(in: range) }
+        )
+    }
+
+    static func bytes(_ path: Path<Int>, in range: ClosedRange<Int>) -> Self {
+        Self(
+            path,
+            .word,
+            "SIZE",
+            show: { quoted(Units.text(bytes: $0)) },
+            parse: { value, _ throws(SettingsError) in try value.asBytes(in: range) }
+        )
+    }
+
+    static func bytes(_ path: Path<Int>, zeroOrIn range: ClosedRange<Int>) -> Self {
+        Self(
+            path,
+            .word,
+            "SIZE",
+            show: { quoted(Units.text(bytes: $0)) },
+            parse: { value, _ throws(SettingsError) in try value.asBytes(zeroOrIn: range) }
+        )
+    }
+
+    /// - Parameter showsSeconds: prints `900s`, and not `15m`.
+    static func seconds(_ path: Path<Int>, in range: ClosedRange<Int>, showsSeconds: Bool = false) -> Self {
+        Self(
+            path,
+            .word,
+            "TIME",
+            show: { quoted(showsSeconds ? "\($0)s" : Units.text(seconds: $0)) },
+            parse: { value, _ throws(SettingsError) in try value.asSeconds(in: range) }
+        )
+    }
+
+    static func milliseconds(_ path: Path<UInt64>, in range: ClosedRange<UInt64>) -> Self {
+        Self(
+            path,
+            .word,
+            "TIME",
+            show: { quoted(Units.text(milliseconds: $0)) },
+            parse: { value, _ throws(SettingsError) in try value.asMilliseconds(in: range) }
+        )
+    }
+
+    static func choice<Choice: RawRepresentable<String> & CaseIterable & Sendable>(
+        _ path: Path<Choice>,
+        _ valueName: String,
+        aliases: [String: Choice] = [:]
+    ) -> Self {
+        Self(
+            path,
+            .word,
+            valueName,
+            show: { quoted($0.rawValue) },
+            parse: { value, _ throws(SettingsError) in try value.asChoice(Choice.self, aliases: aliases) }
+        )
+    }
+
+    static func place(_ path: Path<HostAndPort>, defaultPort: UInt16) -> Self {
+        Self(
+            path,
+            .word,
+            "ADDR",
+            show: { quoted($0.description) },
+            parse: { value, _ throws(SettingsError) in try value.asPlace(defaultPort: defaultPort) }
+        )
+    }
+
+    static func listeners(_ path: Path<[HostAndPort]>, defaultPort: UInt16) -> Self {
+        Self(
+            path,
+            .list,
+            "ADDR,…",
+            show: { list($0.map(\.description)) },
+            parse: { value, _ throws(SettingsError) in try value.asListeners(defaultPort: defaultPort) }
+        )
+    }
+
+    static func prefixes(_ path: Path<[String]>) -> Self {
+        Self(
+            path,
+            .list,
+            "PREFIX,…",
+            show: { list($0) },
+            parse: { value, _ throws(SettingsError) in try value.asPrefixes() }
+        )
+    }
+
+    /// A TOML basic string.
+    static func quoted(_ text: String) -> String {
+        var result = "\""
+        for scalar in text.unicodeScalars {
+            switch scalar {
+            case "\"": result += "\\\""
+            case "\\": result += "\\\\"
+            case _ where scalar.value < 0x20 || scalar.value == 0x7f:
+                let digits = String(scalar.value, radix: 16)
+                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+            default: result.unicodeScalars.append(scalar)
+            }
+        }
+        return result + "\""
+    }
+
+    static func list(_ texts: [String]) -> String { "[" + texts.map(quoted).joined(separator: ", ") + "]" }
+}

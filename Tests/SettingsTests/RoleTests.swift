@@ -1,0 +1,41 @@
+import Testing
+
+@testable import Settings
+
+@Suite struct RoleTests {
+    @Test func `a node warns about a gateway's setting, with its place`() throws {
+        let advice = "is for gateways only, and a node ignores it: set it on the gateways"
+        let resolved = try resolve(file: "[store]\nnear-memory = 0", environment: ["HENGE_STORE_NEAR_MIN_ITEM": "1"])
+        #expect(
+            resolved.warnings == [
+                "n1.toml:2:1: store.near-memory \(advice)", "HENGE_STORE_NEAR_MIN_ITEM: store.near-min-item \(advice)",
+            ]
+        )
+    }
+
+    @Test func `a witness that shares the nodes' file names what it ignores in one line`() throws {
+        let file = "weight = 2\nzone = \"a\"\n[cluster]\nreplicas = 2\n[store]\nmemory = \"32M\""
+        #expect(try resolve(file: file).warnings == [])
+        #expect(try resolve(flags: [flag("witness", "true")]).warnings == [])
+        #expect(
+            try resolve(file: file, flags: [flag("witness", "true")]).warnings
+                == ["a witness has no items or clients, and does not use weight, store.memory"]
+        )
+    }
+
+    @Test func `a derived default is no reason to warn`() {
+        #expect(UnusedSettings(by: .witness, origins: ["workers": .derived(from: "-m")]).warnings == [])
+    }
+
+    @Test func `the declarations do not contradict themselves`() {
+        for setting in SettingsTable.all {
+            if setting.scope == .adopted {
+                #expect(setting.reload == .value && setting.roles == [.node, .witness], "\(setting.key)")
+            }
+            if setting.reload == .fileContents { #expect(setting.field.inputFile != nil, "\(setting.key)") }
+            // A flag without a value cannot turn a setting off.
+            if setting.valueName.isEmpty { #expect(setting.show(.example) == "false", "\(setting.key)") }
+            #expect(setting.roles.contains(.node) || setting.roles == [.gateway], "\(setting.key)")
+        }
+    }
+}
