@@ -10,7 +10,7 @@ struct Serve: ContextCommand {
         discussion: """
             Example: create a key, copy it to each host, and start a node on each:
 
-              henge keyring generate > cluster.key
+              (umask 077; henge keyring generate > cluster.key)
               henge serve --seeds host1,host2 --memory 4G --cluster-key-file cluster.key
 
             Flags override environment variables (such as HENGE_CLUSTER_SEEDS), which override the --config file. \
