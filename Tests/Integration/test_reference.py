@@ -23,6 +23,7 @@ METRIC_SOURCES = (
     "Sources/Node/NodeAdmin/Metrics+Exporter.swift",
     "Sources/Node/NodeAdmin/Metrics+Outages.swift",
     "Sources/Node/NodeAdmin/Metrics+Prediction.swift",
+    "Sources/Node/NodeAdmin/Metrics+Relays.swift",
     "Sources/Node/NodeAdmin/Metrics+Resync.swift",
     "Sources/Admin/AdminServer/AdminGate.swift",
 )

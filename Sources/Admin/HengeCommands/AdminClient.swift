@@ -7,6 +7,8 @@ private import FoundationEssentials
 struct AdminClient: Sendable {
     /// How long work on items may take, in milliseconds: values can be large, and a node waits for their holder.
     private static let valueMilliseconds = 60_000
+    /// The test of all pairs may take eight seconds.
+    private static let doctorMilliseconds = 15_000
 
     let place: AdminPlace
     /// A file with who signed the certificates of nodes that are asked by TLS; nil: those that this system trusts.
@@ -139,7 +141,7 @@ struct AdminClient: Sendable {
     }
 
     func doctor() async throws(CommandError) -> DoctorReport {
-        try await ask("POST", "/v1/doctor", Change())
+        try await ask("POST", "/v1/doctor", Change(), milliseconds: Self.doctorMilliseconds)
     }
 
     func events() async throws(CommandError) -> EventList {

@@ -9,8 +9,8 @@ struct Doctor: ContextCommand {
         discussion: """
             The contacted node runs these checks against every other member, within one second: UDP in both \
             directions, TCP in both directions, wall-clock skew, and the settings and files that must match. It also checks its \
-            seeds, even if it has not joined a cluster yet. The command changes nothing. It covers only the network \
-            paths to and from that node, so run it on each node if you suspect a network problem.
+            seeds, even if it has not joined a cluster yet. It then tests TCP between every pair of members, with \
+            small and with large packets. The command changes nothing.
 
             If clients are not served, it reports the cause and the remedy, as 'henge status' does.
 

@@ -60,6 +60,18 @@ package struct ClusterRules: RuleSet {
     package var awaitsSavedSlices = true
     /// A slice that was saved in part is resynced, unless it is the last in-sync copy.
     package var resyncsPartlySavedSlices = true
+    /// A member that only others reach is called through one of them.
+    package var relaysBrokenLinks = true
+    /// A relay that passes no probe is replaced.
+    package var replacesSilentRelays = true
+    /// The direct path is used again when it works.
+    package var returnsToDirectLinks = true
+    /// No message of the cluster log, and so no lease, passes through a relay.
+    package var leasesStayDirect = true
+    /// A call that was delayed in a relay does not displace a later one.
+    package var refusesLateCalls = true
+    /// The same for a gateway's call.
+    package var refusesLateGatewayCalls = true
     /// Gateways that start beside two clusters try their seeds in the same order.
     package var gatewaysPreferLowestSeed = true
     /// A gateway stays with its cluster while any node of it responds.

@@ -51,18 +51,22 @@ extension ControlPlane {
         guard let index = peers.index(ofOther: peer) else { return }
         hasten(call.now.instant, concernsMembers: false)
         let wasReachable = peers.isReachable(index)
+        // The end of a relayed connection is no evidence against its target.
+        let isDirect = !peers.isRelayed(index)
         switch lane {
         case .control:
             peers.setControlLane(index, isUp: isUp, now: call.now.instant)
-            if !isUp { localLog.log.noteDisconnection(of: peers[index].nodeGeneration.node, now: call.now.instant) }
+            if !isUp, isDirect {
+                localLog.log.noteDisconnection(of: peers[index].nodeGeneration.node, now: call.now.instant)
+            }
         case .data: peers.setDataLane(index, worker: worker, isUp: isUp)
-        case .exchange, .gossip, .gateway: return
+        case .exchange, .gossip, .gateway, .relay, .probe: return
         }
         let isReachable = peers.isReachable(index)
         // Before streams end: what begins anew must not count on what is broken.
         tellShards(of: index, &call)
         if wasReachable, !isReachable { interrupt(index, &call) }
-        if wasReachable != isReachable, let id = peers[index].record?.id {
+        if wasReachable != isReachable, isReachable || isDirect, let id = peers[index].record?.id {
             withMembership(&call) {
                 if isReachable {
                     $0.reportReachable(id, now: $1, effects: &$2)

@@ -28,6 +28,8 @@ extension ControlPlane {
         switch effect {
         case .send(let message, let node):
             guard let peer = peers.connectedNumber(of: node) else { return }
+            // A lease must not depend on a third node. The log has its own ways around a broken link.
+            if peers.isRelayed(Int(peer.value)), configuration.rules.leasesStayDirect { return }
             var buffer = ByteBuffer()
             message.encode(into: &buffer)
             var stamp = message.stamp
@@ -207,6 +209,8 @@ extension ControlPlane {
     }
 
     // MARK: - Members
+
+    package var isLogLeader: Bool { log.raft.isLeader }
 
     /// Whether all vote who should.
     package var hasAllVoters: Bool { log.hasItsVoters }

@@ -49,6 +49,7 @@ extension ControlPlane {
         report.hasDiskFailed = log.hasStorageFailed
         report.settings = ownSettings
         report.settingsLayout = .init(clusterVersion)
+        if clusterVersion >= .fourth { report.relaying = peers.relaying }
         report.hold = recovery.memory.hold
         report.itemBytesMax = UInt32(configuration.itemBytesMax)
         report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)

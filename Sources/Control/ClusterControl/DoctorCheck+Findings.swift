@@ -39,11 +39,12 @@ package enum CheckedWay: String, Hashable, Sendable, CaseIterable {
 
 extension CheckedMember {
     /// TCP to the member. A connection that stands and brings no answer does not pass.
-    package var tcpOut: CheckedWay { isConnected && reply != nil ? .passes : .fails }
+    package var tcpOut: CheckedWay { isConnected && reply != nil && !isPathOutBroken ? .passes : .fails }
 
     /// TCP from the member, by its word.
     package var tcpBack: CheckedWay {
-        guard let reply else { return .unknown }
+        if isPathBackBroken { return .fails }
+        guard let reply, !isPathOutBroken else { return .unknown }
         return reply.isConnected ? .passes : .fails
     }
 }
@@ -109,6 +110,7 @@ extension DoctorCheck {
                 )
             }
         }
+        found += pathFindings
         for member in condition?.members ?? [] where member.isLiving && member.hasDiskFailed {
             let text = """
                 \(member.name) cannot write the cluster log and does not vote: repair the disk or free space; no \
@@ -212,6 +214,8 @@ extension DoctorCheck {
             }
             note(.liveness, "is marked down but responds: restart it if it is still down in a minute")
         }
+        // `pathFindings` has the cause.
+        if member.isPathOutBroken || member.isPathBackBroken { return }
         if !member.isConnected {
             note(.tcp, "is unreachable over TCP: open TCP \(Self.way(own, record))")
         } else if member.reply == nil {

@@ -28,6 +28,9 @@ package struct CheckedMember: Hashable, Sendable {
     package var hasHeardDatagram = false
     /// Nil where the cluster has no key, or it has not said which keys it has.
     package var hasKeyInUse: Bool?
+    /// A `PathSurvey` has found the direct path to it broken, or the one back. Connections may work through a relay.
+    var isPathOutBroken = false
+    var isPathBackBroken = false
 
     /// The answer over TCP that took the least time, in nanoseconds.
     fileprivate var leastNanoseconds = UInt64.max
@@ -68,6 +71,15 @@ package struct DoctorCheck: Hashable, Sendable {
     package var isUpgrading = false
     /// The cluster's condition at the end. The shell adds it, because it includes the workers' failed requests.
     package var condition: ClusterCondition?
+    var pathFindings: [DoctorFinding] = []
+
+    package mutating func add(_ survey: PathSurvey) {
+        pathFindings = survey.findings
+        for (place, member) in members.enumerated() {
+            members[place].isPathOutBroken = survey.hasFailed(member.record.name)
+            members[place].isPathBackBroken = survey.hasFailed(member.record.name, isBack: true)
+        }
+    }
 }
 
 /// A doctor check that this node makes, while it waits for answers.

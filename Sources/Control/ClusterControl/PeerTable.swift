@@ -54,6 +54,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var gatewayTimeoutsAt: Instant?
     /// This node's.
     private(set) var problems: RequestProblems = []
+    /// This node's.
+    private(set) var relaying = RelayReport()
     /// Whether this node's limit on open files is too low.
     private(set) var isShortOfDescriptors = false
     /// This node's disk tier; nil without one.
@@ -97,6 +99,9 @@ struct PeerTable: RandomAccessCollection, Sendable {
         peers[index].isControlConnected && peers[index].dataLanes & allLanes == allLanes
             && peers[index].isReplicationConnected && !peers[index].isGone
     }
+
+    /// Whether this node calls the peer through a relay.
+    func isRelayed(_ index: Int) -> Bool { relaying.relays[peers[index].nodeGeneration.node] != nil }
 
     func isAway(_ index: Int) -> Bool {
         if index == Self.ownIndex { return false }
@@ -183,6 +188,12 @@ struct PeerTable: RandomAccessCollection, Sendable {
         }
         let bit = UInt64(1) << UInt64(worker & 63)
         if isUp { peers[index].dataLanes |= bit } else { peers[index].dataLanes &= ~bit }
+    }
+
+    mutating func note(relays: [NodeID: NodeID]) { relaying.relays = relays }
+
+    mutating func noteRelayedGateways(change: Int) {
+        relaying.gatewayCount = UInt16(clamping: Int(relaying.gatewayCount) + change)
     }
 
     mutating func noteSupported(_ version: ClusterVersion, by number: PeerNumber) {

@@ -297,6 +297,8 @@ package final class Administration: NodeAdministration {
             throw .unavailable("the node has stopped")
         }
         doctorCheck.condition = condition
+        let survey = await node.surveyPaths(after: doctorCheck)
+        if let survey { doctorCheck.add(survey) }
         var findings = doctorCheck.findings.map {
             DoctorReport.Finding(check: $0.check.rawValue, member: $0.member, text: $0.text)
         }
@@ -321,7 +323,8 @@ package final class Administration: NodeAdministration {
             },
             findings: findings
         )
-        let warnings = warnings(of: condition) + condition.diskSetupWarnings
+        var warnings = warnings(of: condition) + condition.diskSetupWarnings
+        if let warning = survey?.warning { warnings.append(warning) }
         if !warnings.isEmpty { report.warnings = warnings }
         return report
     }

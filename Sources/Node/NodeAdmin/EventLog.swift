@@ -54,6 +54,15 @@ package final class EventLog: Sendable {
                 "client authentication failed: wrong user name or password",
                 metadata: ["count": "\(count)", "last-from": "\(last)"]
             )
+        case .pathChanged(let name, let relay):
+            if let relay {
+                logger.warning(
+                    "the link to a member is broken, so a third member relays; check the firewall, routes and MTU",
+                    metadata: ["member": "\(name)", "relay": "\(relay)"]
+                )
+            } else {
+                logger.notice("connections to a member are no longer relayed", metadata: ["member": "\(name)"])
+            }
         case .refusedByNode(let name, let address):
             logger.error(
                 "a node refuses this gateway, so requests for its keys fail; check its gateways file and its link limit",

@@ -83,6 +83,7 @@ extension Metrics {
         page.add(facts.buffers, clientBytesMax: facts.clientBufferBytesMax)
         page.add(facts.buffers.falseMisses)
         page.add(facts.keptDeletes)
+        page.add(facts.relays)
         page.family("process_cpu_seconds_total", "counter", "User and system CPU time used by the process, in seconds.")
         page.sample(
             "process_cpu_seconds_total",

@@ -52,6 +52,7 @@ final class AcceptThread {
                 for job in jobs.drain() { job(acceptors.clients) }
                 return acceptors.advance(to: now.instant)
             }
+            acceptors.peers.relays.closeAll()
         }
     }
 

@@ -27,6 +27,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private var plane: ControlPlane
     private var call: ControlCall
     private lazy var linkTable = LinkTable(owner: self, traffic: shared.backgroundTraffic)
+    private lazy var paths = PathWatch(loop: loop, shared: shared)
     private lazy var gossip = GossipIO(owner: self, loop: loop, shared: shared, datagrams: cluster.datagrams)
     private var messages: [ControlPort.Message] = []
     private var orders: [UInt64: @Sendable (OrderOutcome) -> Void] = [:]
@@ -104,7 +105,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
-                .answered, .begin, .stop, .stopByHandoff, .reload, .settings, .paused, .log, .ringBuilt:
+                .answered, .begin, .stop, .stopByHandoff, .reload, .settings, .paused, .log, .suspect, .ringBuilt:
                 break
             }
         }
@@ -141,6 +142,10 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             tell { $0.resolved(resolution.name, to: addresses, &$1) }
         }
         if plane.mayAdvance(to: loop.now.instant) { tell { $0.advance(&$1) } }
+        if let relays = paths.advance(to: loop.now.instant) {
+            plane.note(relays: relays)
+            linkTable.adopt(relays: relays)
+        }
         linkTable.connect(loop.now.instant)
         deliver()
         refreshClients()
@@ -155,7 +160,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         tellOfRefusedLogins()
         gossip.publishStatistics()
         shared.controlTurnedAt.store(loop.now.instant.nanoseconds, ordering: .relaxed)
-        var next = min(plane.nextDeadline, linkTable.nextDeadline)
+        var next = min(plane.nextDeadline, linkTable.nextDeadline, paths.nextDeadline)
         if plane.lifecycle.needsPolling {
             next = min(next, loop.now.instant.advanced(byMilliseconds: 20))
         }
@@ -198,6 +203,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         case .resumeRebalancing(let reply):
             reply(tell { $0.resumeRebalancing(&$1) })
         case .log(let event): observer.log(event)
+        case .suspect(let peer): paths.suspect(peer, now: loop.now.instant)
         case .caller(let arriving): arriving.dispatch(by: self, shared)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
@@ -290,6 +296,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         case .publish(let topology):
             let members = max(1, topology.peers.count)
             if Swift.exchange(&descriptors.members, with: members) != members { budgetDescriptors() }
+            paths.adopt(topology)
             linkTable.adopt(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }

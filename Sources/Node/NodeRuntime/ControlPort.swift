@@ -12,6 +12,8 @@ final class ControlPort: Sendable {
         /// Another thread has something for the log.
         case log(NodeEvent)
         case caller(ArrivingPeer)
+        /// See `PathFinder.suspect`.
+        case suspect(PeerNumber)
         case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
         /// A connection that a member opened to a worker has ended, or begins.
         case interruption(from: PeerNumber)

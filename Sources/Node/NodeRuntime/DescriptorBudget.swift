@@ -2,7 +2,7 @@ import Reactor
 
 /// Divides the limit on open files. Clients and members come first, and gateways get the rest.
 struct DescriptorBudget {
-    /// Listeners, files, HTTP and handshakes.
+    /// Listeners, files, HTTP, handshakes and relayed connections.
     private static let reservedCount = 1024
     /// Gateways get this many links out of the reserve, whatever the limit.
     private static let gatewayLinksMin = 256

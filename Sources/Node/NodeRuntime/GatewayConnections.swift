@@ -103,14 +103,14 @@ final class GatewayConnections {
             access: GatewayAccess(arriving.key),
             itemBytesMax: worker.shared.configuration.itemBytesMax
         )
-        for earlier in connections.values where earlier.link.caller == link.caller && earlier.key == arriving.key {
-            close(earlier)
-        }
+        let present = connections.values.first { $0.link.caller == link.caller && $0.key == arriving.key }
+        let isLate = present.map { link.isOlder(than: $0.link) } ?? false
+        if let present, !isLate { close(present) }
         let connection = GatewayConnection(arriving, link: link, table: self)
         connections[link.number] = connection
-        if link.caller.worker == 0 { worker.shared.gateways.gatewayCount.add(1, ordering: .relaxed) }
+        count(link, change: 1)
         connection.registration = try? worker.loop.add(arriving.descriptor, interest: .readable, handler: connection)
-        guard connection.registration != nil, worker.shared.gateways.admits(arriving.key) else {
+        guard connection.registration != nil, !isLate, worker.shared.gateways.admits(arriving.key) else {
             return close(connection)
         }
         connection.output.append { worker.hello.append(to: &$0) }
@@ -139,7 +139,14 @@ final class GatewayConnections {
         feed.end(connection.link.number)
         noteBacklog(0, of: connection)
         worker.shared.gateways.linkCount.subtract(1, ordering: .relaxed)
-        if connection.link.caller.worker == 0 { worker.shared.gateways.gatewayCount.subtract(1, ordering: .relaxed) }
+        count(connection.link, change: -1)
+    }
+
+    /// The link of its first worker stands for a gateway.
+    private func count(_ link: GatewayLink, change: Int) {
+        guard link.caller.worker == 0 else { return }
+        worker.shared.gateways.gatewayCount.add(change, ordering: .relaxed)
+        if link.isRelayed { worker.shared.control.post(.ask { plane, _ in plane.noteRelayedGateways(change: change) }) }
     }
 
     private func roomBytes(of connection: GatewayConnection) -> Int {

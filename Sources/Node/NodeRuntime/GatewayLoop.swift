@@ -15,6 +15,7 @@ final class GatewayLoop {
     private let clients: ClientAcceptor
     private let resolver: Resolver
     private let progress: Gateway.Progress
+    private lazy var paths = PathWatch(loop: loop, shared: shared)
     private var follower: TopologyFollower
     private var effects: [TopologyFollower.Effect] = []
     private var call: TopologyCall?
@@ -66,6 +67,7 @@ final class GatewayLoop {
         }
         follower.advance(to: now, effects: &effects)
         while !effects.isEmpty { carryOut(effects.removeFirst(), now) }
+        paths.advance(to: now)
         listeners.advance(to: now)
         clients.advance(to: now)
         if loginLogAt <= now, let refused = shared.takeRefusedLogins() {
@@ -76,6 +78,7 @@ final class GatewayLoop {
         advanceLifecycle(now)
         return min(
             follower.nextDeadline,
+            paths.nextDeadline,
             listeners.nextDeadline,
             clients.nextDeadline,
             lifecycle.nextDeadline(after: now)
@@ -90,6 +93,7 @@ final class GatewayLoop {
             if obstacle == nil { lifecycle.restart(now: now, actions: &actions) }
             reply(obstacle)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { lifecycle.clientsPaused(actions: &actions) }
+        case .suspect(let peer): paths.suspect(peer, now: now)
         case .log(let event): observer.log(event)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
@@ -115,6 +119,7 @@ final class GatewayLoop {
         case .disconnect: call?.close()
         case .send(let request): call?.send(request)
         case .publish(let topology):
+            paths.adopt(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
         case .adjustClock(let setting): shared.clock.store(setting)

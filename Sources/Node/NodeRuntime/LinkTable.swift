@@ -47,6 +47,9 @@ final class Link: EventHandler {
     let output: UnsafeMutablePointer<TransmitQueue>
     private let partial: UnsafeMutablePointer<PartialFrame>
     var isDirty = false
+    var stallMark = StallWatch.Mark()
+    /// Of a call through a relay, until the relay has reached the member.
+    fileprivate var relayCall: HelloExchange?
     /// Whether it has frames that wait for others.
     fileprivate var isPatient = false
     fileprivate(set) var isClosed = false
@@ -99,6 +102,13 @@ final class Link: EventHandler {
                 table.close(self)
                 return
             }
+            switch relayCall?.advance(descriptor) ?? .done {
+            case .done: relayCall = nil
+            case .failed: return table.close(self)
+            case .waiting:
+                if let registration { table.owner.loop.change(registration, interest: .readable) }
+                return
+            }
             isConnecting = false
             output.pointee.append { table.rules.reached(number, own: table.owner.hello).append(to: &$0) }
         }
@@ -125,6 +135,7 @@ final class Link: EventHandler {
             }
         switch received {
         case .bytes:
+            stallMark.noteRead()
             table.owner.noteProgress(of: peer)
             take(shared.pointee.plain.bytes)
         case .wouldBlock: break
@@ -196,6 +207,7 @@ final class Link: EventHandler {
     func flush() {
         guard !isClosed, !isConnecting, let registration else { return }
         let before = output.pointee.unsentBytes
+        if before > 0 { table.stalls.noteSend(on: self, now: table.owner.loop.now.instant) }
         let sent = output.pointee.send(to: descriptor, through: encryption)
         if leavesZone {
             let bytes = UInt64(before - output.pointee.unsentBytes)
@@ -222,6 +234,9 @@ final class LinkTable {
     /// Has the table, and so outlives it.
     unowned(unsafe) let owner: any LinkOwner
     fileprivate var rules: LinkRules
+    fileprivate var stalls: StallWatch
+    /// The control thread sends all the time, and wakes often enough by itself.
+    private let wakesForStalls: Bool
     fileprivate let traffic: TrafficCounters
     private var links: [UInt32: Link] = [:]
     /// Links that have something for `flush`, and how much of it is urgent frames.
@@ -253,6 +268,8 @@ final class LinkTable {
         self.traffic = traffic
         self.owner = owner
         rules = LinkRules(clusterName: owner.hello.clusterName, isGateway: owner.hello.lane == .gateway)
+        stalls = StallWatch(expectsResponses: owner.hello.lane == .gateway)
+        wakesForStalls = owner.hello.lane != .control
         recent = .allocate(capacity: Self.recentCount)
         recent.initialize(repeating: nil, count: Self.recentCount)
         input = .allocate(capacity: 1)
@@ -266,7 +283,9 @@ final class LinkTable {
     }
 
     /// When `connect` or `flush` has something to do.
-    var nextDeadline: Instant { min(rules.nextDeadline, patientUntil) }
+    var nextDeadline: Instant {
+        min(rules.nextDeadline, patientUntil, wakesForStalls ? stalls.nextDeadline : .distantFuture)
+    }
 
     /// Follows the members: new ones are called, those that are gone are let go.
     func adopt(_ topology: Topology) {
@@ -280,12 +299,22 @@ final class LinkTable {
         connect(owner.loop.now.instant)
     }
 
+    /// Closes the connections on paths that the `PathFinder` has given up.
+    func adopt(relays: [NodeID: NodeID]) { close(rules.adopt(relays: relays)) }
+
+    private func suspect(_ peer: PeerNumber) { owner.shared.control.post(.suspect(peer)) }
+
     /// Calls members to which there is no connection.
     func connect(_ now: Instant) {
+        if stalls.nextDeadline <= now { for peer in stalls.check(now: now) { suspect(peer) } }
         guard rules.nextDeadline <= now else { return }
         close(rules.overdue(now))
         for peer in rules.due(now) {
-            guard let descriptor = try? MemberSocket.connect(to: peer.cluster) else { continue }
+            let relay = rules.relay(for: peer)
+            guard let descriptor = try? MemberSocket.connect(to: (relay ?? peer).cluster) else {
+                suspect(peer.number)
+                continue
+            }
             let encryption = owner.shared.encryptor(.caller).map { EncryptedConnection($0) }
             let link = add(
                 descriptor,
@@ -294,6 +323,7 @@ final class LinkTable {
                 endpoint: peer.cluster,
                 encryption: encryption
             )
+            if relay != nil { link.relayCall = HelloExchange(on: .relay, to: peer.nodeGeneration.node, owner.shared) }
             if !link.isClosed { rules.called(peer, as: link.number, now: now) }
         }
     }
@@ -309,7 +339,9 @@ final class LinkTable {
 
     /// A member has closed a connection before its hello. Nodes learn more of each other by gossip; a gateway does not.
     fileprivate func noteRefusal(by number: PeerNumber) {
-        guard owner.hello.lane == .gateway, let peer = topology?.peer(number) else { return }
+        guard owner.hello.lane == .gateway, let peer = topology?.peer(number), rules.relay(for: peer) == nil else {
+            return
+        }
         owner.shared.counters.refusalsByNodes.add(1, ordering: .relaxed)
         guard refusals.noteRefusal(by: peer.cluster, now: owner.loop.now.instant) else { return }
         owner.shared.control.post(.log(.refusedByNode(name: peer.name, address: "\(peer.cluster)")))
@@ -323,6 +355,7 @@ final class LinkTable {
         bytes: [UInt8],
         encryption: EncryptedConnection.Handed?
     ) {
+        if hello.isRelayed { suspect(peer) }
         guard let endpoint = try? Socket.peerEndpoint(of: descriptor),
             let earlier = rules.displaced(by: hello, from: peer, own: owner.hello)
         else {
@@ -382,6 +415,7 @@ final class LinkTable {
         if link.isDirty { departed.append(link) }
         links[link.number] = nil
         forgetRecent()
+        if rules.isUnanswered(link.number) { suspect(link.peer) }
         tell(rules.ended(link.number, now: owner.loop.now.instant))
     }
 

@@ -17,6 +17,11 @@ enum MemberSocket {
         try Socket.connect(to: endpoint, within: attemptMilliseconds)
     }
 
+    static func send(_ descriptor: Int32, _ output: inout TransmitBuffer, _ encryption: EncryptedConnection?) -> Sent {
+        if let encryption { return encryption.send(descriptor, from: &output) }
+        return Socket.send(descriptor, from: &output)
+    }
+
     /// To be called on a connection that works, whoever opened it.
     static func prepare(_ descriptor: Int32) throws(SystemError) {
         try Socket.setNoDelay(descriptor)

@@ -42,6 +42,8 @@ package enum NodeEvent: Sendable {
     case refused(String, from: String)
     /// Clients gave a wrong name or password; so many since the last line.
     case loginsRefused(count: Int, last: String)
+    /// A member is called through this relay from now on; directly if it is nil.
+    case pathChanged(name: String, relay: String?)
     /// A node keeps closing this gateway's connections during the handshake.
     case refusedByNode(name: String, address: String)
     /// A gateway reports that requests of its clients have timed out.

@@ -15,6 +15,7 @@ package struct NodeStatistics: Sendable {
     package var store: StoreStatistics
     package var buffers: BufferStatistics
     package var keptDeletes: KeptDeletes.Statistics
+    package var relays: RelayRegister.Statistics
     /// The budget of all workers for client connections.
     package var clientBufferBytesMax: Int
     /// What each tenant's clients asked for, and what its items take, by name.
@@ -73,6 +74,7 @@ extension SharedState {
             store: store,
             buffers: buffers,
             keptDeletes: keptDeletes.statistics,
+            relays: relays.statistics,
             clientBufferBytesMax: configuration.dataPlane.buffers.clientBytes * workers.count,
             tenants: tenants(),
             handshakes: counters.handshakes.load(ordering: .relaxed),

@@ -1,6 +1,8 @@
 import Accounts
+import CacheNode
 import ClusterCore
 import Encryption
+import Membership
 import PeerProtocol
 import Reactor
 import Synchronization
@@ -19,6 +21,7 @@ final class PeerAcceptor {
     fileprivate let shared: SharedState
     private let loop: EventLoop
     private let group: ListenerGroup
+    let relays: RelayServer
     private var greetings: [ObjectIdentifier: Greeting] = [:]
 
     /// - Parameter deliver: takes the connections of other nodes.
@@ -27,6 +30,7 @@ final class PeerAcceptor {
         self.loop = loop
         self.group = group
         self.shared = shared
+        relays = RelayServer(loop: loop, shared: shared)
     }
 
     /// Starts to accept. The listener stays open as long as the process.
@@ -88,6 +92,14 @@ final class PeerAcceptor {
             refuse(greeting)
             return
         }
+        // These two give access to nothing: a relay's target has a handshake of its own.
+        if caller.lane == .relay {
+            release(greeting)
+            return relays.accept(greeting.descriptor, to: caller.addressee, encryption: encryption)
+        }
+        if caller.lane == .probe {
+            return caller.addressee == shared.configuration.own.id ? greeting.greetProbe() : refuse(greeting)
+        }
         // Before all other lanes: a gateway's key opens none of them.
         if caller.lane == .gateway || encryption?.gatewayKey != nil {
             return greetedByGateway(greeting, caller, rest, encryption)
@@ -140,7 +152,7 @@ private final class Greeting: EventHandler {
     private unowned let acceptor: PeerAcceptor
     var registration: Registration?
     private var input = ByteBuffer(capacity: 512)
-    /// Of a membership exchange whose state has not come yet.
+    /// Of a membership exchange or a probe whose payload has not come yet.
     private var caller: Hello?
     private var output = TransmitBuffer()
     private let encryption: EncryptedConnection?
@@ -167,7 +179,7 @@ private final class Greeting: EventHandler {
             acceptor.refuse(self)
             return
         }
-        if encryption == nil, LinkEncryptor.isEncrypted(input.bytes) {
+        if encryption == nil, caller == nil, LinkEncryptor.isEncrypted(input.bytes) {
             refuse(.sealed)
             return
         }
@@ -186,7 +198,8 @@ private final class Greeting: EventHandler {
     }
 
     private func take() throws(MalformedBytes) {
-        while registration != nil, let (kind, body, consumed) = try Frame.next(in: input.bytes) {
+        while registration != nil, caller?.lane != .probe, let (kind, body, consumed) = try Frame.next(in: input.bytes)
+        {
             switch (kind, caller) {
             case (.hello, nil):
                 let hello = try Hello(body)
@@ -201,5 +214,14 @@ private final class Greeting: EventHandler {
             }
             if registration != nil { input.removeFirst(consumed) }
         }
+        guard registration != nil, caller?.lane == .probe, input.count >= PathProbe.payloadBytes else { return }
+        output.buffer.append(input.bytes)
+        _ = MemberSocket.send(descriptor, &output, encryption)
+        acceptor.refuse(self)
+    }
+
+    func greetProbe() {
+        acceptor.shared.hello(on: .probe).append(to: &output.buffer)
+        _ = MemberSocket.send(descriptor, &output, encryption)
     }
 }

@@ -110,6 +110,7 @@ final class ReplicationLoop: LinkOwner {
             deliver()
             links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, encryption: encryption)
         case .keys(let ring): links.adopt(ring)
+        case .relays(let relays): links.adopt(relays: relays)
         case .topology(let topology): links.adopt(topology)
         case .stop: loop.stop()
         }

@@ -12,6 +12,8 @@ final class ReplicationPort: Sendable {
         /// A connection that a member's replication thread opened; the bytes came behind its first frame.
         case link(Int32, PeerNumber, Hello, [UInt8], EncryptedConnection.Handed?)
         case keys(KeyRing)
+        /// See `PathFinder.relays`.
+        case relays([NodeID: NodeID])
         /// Connections follow these members.
         case topology(Topology)
         case stop

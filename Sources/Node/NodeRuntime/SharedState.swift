@@ -17,6 +17,7 @@ package final class SharedState: Sendable {
     package let openMisses: OpenMisses
     package let keptDeletes: KeptDeletes
     package let gateways = GatewayRegister()
+    package let relays = RelayRegister()
     let workers: [WorkerPort]
     let control: ControlPort
     let replication: ReplicationPort
@@ -319,6 +320,8 @@ final class WorkerPort: Sendable {
         case link(Int32, PeerNumber, Hello, [UInt8], EncryptedConnection.Handed?)
         /// Connections go over to these keys.
         case keys(KeyRing)
+        /// See `PathFinder.relays`.
+        case relays([NodeID: NodeID])
         case gateway(ArrivingGateway)
         case gatewayKeysChanged
         case topology(Topology)

@@ -353,6 +353,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             deliver()
             links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, encryption: encryption)
         case .keys(let ring): links.adopt(ring)
+        case .relays(let relays): links.adopt(relays: relays)
         case .gateway(let arriving):
             if gateways == nil { gateways = GatewayConnections(worker: self) }
             gateways?.accept(arriving)

@@ -197,6 +197,8 @@ package struct NodeReport: Hashable, Sendable {
     package var diagnostics: NodeDiagnostics?
     /// Nil without a disk tier. It travels only with `settings`, and in their fixed layout only its size does.
     package var diskTier: DiskTierReport?
+    /// It travels only with `settings` in their tagged layout.
+    package var relaying = RelayReport()
 
     /// Of its items in memory and on disk.
     package var storedBytes: UInt64 { bytes &+ UInt64(clamping: diskTier?.liveBytes ?? 0) }
@@ -204,7 +206,7 @@ package struct NodeReport: Hashable, Sendable {
     /// Bytes of `blocked` that travel; what is longer is cut.
     package static let blockedBytesMax = 200
     /// The bits of the byte that says what follows the text.
-    private static let partBits: (cacheAside: UInt8, diskTier: UInt8) = (1, 2)
+    private static let partBits: (cacheAside: UInt8, diskTier: UInt8, relaying: UInt8) = (1, 2, 128)
 
     package init() {}
 
@@ -231,11 +233,15 @@ package struct NodeReport: Hashable, Sendable {
 
     func appendText(to buffer: inout ByteBuffer) {
         buffer.appendShortText(blocked.cut(toBytes: Self.blockedBytesMax))
-        guard settingsLayout == .tagged, let cacheAside = settings?.cacheAside, cacheAside.isOn || diskTier != nil
-        else { return }
-        buffer.append((cacheAside.isOn ? Self.partBits.cacheAside : 0) | (diskTier == nil ? 0 : Self.partBits.diskTier))
+        guard settingsLayout == .tagged, let cacheAside = settings?.cacheAside else { return }
+        var parts = cacheAside.isOn ? Self.partBits.cacheAside : 0
+        if diskTier != nil { parts |= Self.partBits.diskTier }
+        if !relaying.isEmpty { parts |= Self.partBits.relaying }
+        guard parts != 0 else { return }
+        buffer.append(parts)
         if cacheAside.isOn { cacheAside.append(to: &buffer) }
         diskTier?.append(to: &buffer)
+        if !relaying.isEmpty { relaying.append(to: &buffer) }
     }
 
     init(_ fields: inout ByteReader, text: inout ByteReader) throws(MalformedBytes) {
@@ -267,9 +273,11 @@ package struct NodeReport: Hashable, Sendable {
         blocked = try text.shortText()
         guard settingsLayout == .tagged, text.remaining > 0 else { return }
         let parts = try text.integer(UInt8.self)
-        guard (1...(Self.partBits.cacheAside | Self.partBits.diskTier)).contains(parts) else { throw MalformedBytes() }
+        let known = Self.partBits.cacheAside | Self.partBits.diskTier | Self.partBits.relaying
+        guard parts != 0, parts & ~known == 0 else { throw MalformedBytes() }
         if parts & Self.partBits.cacheAside != 0 { settings = settings?.with(try CacheAsideSettings(&text)) }
         if parts & Self.partBits.diskTier != 0 { diskTier = try DiskTierReport(&text) }
+        if parts & Self.partBits.relaying != 0 { relaying = try RelayReport(&text) }
     }
 }
 

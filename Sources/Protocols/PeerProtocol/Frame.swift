@@ -139,6 +139,11 @@ package struct Hello: Hashable, Sendable {
         case gossip = 3
         /// A gateway's: requests and the topology, nothing else.
         case gateway = 4
+        /// Asks for a connection to the `addressee`. After its own hello, the relay passes all bytes on unchanged. This lane
+        /// and the next exist from cluster version 4 on, and gateways may use them.
+        case relay = 5
+        /// After its hello, the `addressee` echoes a payload and closes.
+        case probe = 6
     }
 
     /// The offer, or the consent, to use the connection for what either side has to say.
@@ -171,6 +176,10 @@ package struct Hello: Hashable, Sendable {
     package var addressee: NodeID?
     /// The caller's cluster address, so that a blank node can join the cluster that calls it. Nil without `addressee`.
     package var origin: Endpoint?
+    /// Orders the calls of one thread, which may overtake each other on different paths. 0 until it has used a relay.
+    package var callSerial: UInt64 = 0
+    /// Travels only with a `callSerial`.
+    package var isRelayed = false
 
     /// The newest cluster version that the sender supports.
     package var supportedVersion: ClusterVersion { ClusterVersion(peerProtocol: versions.upperBound) }
@@ -204,6 +213,10 @@ package struct Hello: Hashable, Sendable {
             buffer.append(addressee)
             buffer.appendShortText(origin?.description ?? "")
         }
+        if callSerial > 0 {
+            buffer.appendInteger(callSerial)
+            buffer.append(isRelayed ? 1 : 0)
+        }
         Frame.endFields(start, in: &buffer)
         buffer.appendShortText(clusterName)
         Frame.end(start, in: &buffer)
@@ -227,6 +240,10 @@ package struct Hello: Hashable, Sendable {
         if fields.remaining > 0, try fields.integer(UInt8.self) != 0 {
             addressee = try fields.nodeID()
             origin = Endpoint(try fields.shortText())
+        }
+        if fields.remaining >= 9 {
+            callSerial = try fields.integer()
+            isRelayed = try fields.integer(UInt8.self) != 0 && callSerial > 0
         }
         clusterName = try reader.shortText()
         guard reader.remaining == 0 else { throw MalformedBytes() }

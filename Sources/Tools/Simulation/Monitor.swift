@@ -290,6 +290,7 @@ extension World {
         }
         if isLate { return "packets are late" }
         if hasDiskTrouble(since: time) { return "a disk is slow or fails" }
+        if let process = relayUser { return "\(process.node.name) uses a relay" }
         if let gateway = endingGateway { return "\(gateway.name) is stopping or restarting" }
         if let node = nodes.first(where: { $0.handoff != nil }) { return "\(node.name) is restarting" }
         var ring: UInt64?

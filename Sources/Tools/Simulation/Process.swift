@@ -9,6 +9,7 @@ import Raft
 /// What one thread of a node posts to another.
 enum ThreadMessage {
     case topology(Topology)
+    case relays([NodeID: NodeID])
     case complete([Turn.Completion])
     case signals([ReplicationSignal])
     case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
@@ -50,6 +51,8 @@ final class Connection {
     /// The member that the opener means.
     let peer: PeerNumber
     let target: Int
+    /// Nil for a direct connection.
+    var relay: Process?
     var acceptor: Process?
     var acceptorThread = 0
     var acceptorPeer = PeerNumber.none
@@ -138,6 +141,8 @@ final class Process {
     var clockSetting = ClockSetting(origin: 0)
     var workers: [WorkerBox] = []
     var keptDeletes: KeptDeletes?
+    /// Nil until the first topology.
+    var paths: SimulatedPaths?
     /// Nil for a node.
     var gateway: SimulatedGateway?
     /// Nil without the disk tier.

@@ -94,7 +94,8 @@ package struct ReplicationControl: Sendable {
         self.scheduleText = scheduleText
     }
 
-    package static let all = replication + lateWrites + cacheAside + diskTier + nearCache + outages + cluster
+    package static let all =
+        replication + lateWrites + cacheAside + diskTier + nearCache + outages + brokenLinks + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

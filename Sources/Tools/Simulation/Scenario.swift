@@ -171,6 +171,7 @@ package struct Scenario: Sendable {
         case expectRecovered(Int)
         case diskRace(DiskRace)
         case nearRace(NearRace)
+        case linkRace(LinkRace)
         case outageRace(OutageRace)
     }
 
@@ -447,6 +448,7 @@ extension Scenario {
         case .checkBursts: world.checkBursts()
         case .expectRecovered(let index): world.expectRecovered(index)
         case .diskRace(let race): world.run(race)
+        case .linkRace(let race): LinkRaceScript(world, race).run()
         case .outageRace(let race): OutageRaceScript(world)?.run(race)
         case .nearRace(let race): NearRaceScript(world)?.run(race)
         }
@@ -458,7 +460,8 @@ extension Scenario {
 
     /// The scenarios that are run by name.
     package static let all =
-        basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + ofLargeClusters
+        basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
+        + ofLargeClusters
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

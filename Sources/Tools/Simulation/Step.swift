@@ -11,7 +11,7 @@ extension Scenario.Step {
         case late, beginStrict, endStrict, flushLater, beginTimes, endTimes, endReadTimes, stopWrites, visit
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
-        case limitSavedStore
+        case limitSavedStore, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
         case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
@@ -121,6 +121,7 @@ extension Scenario.Step {
         case .checkBursts: "checkBursts"
         case .expectRecovered(let node): "expectRecovered \(name(node))"
         case .diskRace(let race): "diskRace \(race)"
+        case .linkRace(let race): "linkRace \(race)"
         case .outageRace(let race): "outageRace \(race)"
         case .nearRace(let race): "nearRace \(race)"
         }
@@ -235,6 +236,7 @@ extension Scenario.Step {
         case .readBursts: self = .readBursts(keysPerGet: Int(try words.number("a number of keys", in: 1...10_000)))
         case .checkBursts: self = .checkBursts
         case .expectRecovered: self = .expectRecovered(try words.node())
+        case .linkRace: self = .linkRace(try words.choice("race"))
         case .outageRace: self = .outageRace(try words.choice("race"))
         case .nearRace: self = .nearRace(try words.choice("race"))
         case .diskRace: self = .diskRace(try words.choice("race"))
@@ -264,7 +266,7 @@ extension Scenario.Step {
             .copyDisk(let left, let right), .swapAddresses(let left, let right):
             [left, right]
         case .run, .settle, .addNode, .heal, .loseZone, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow,
-            .late,
+            .late, .linkRace,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,

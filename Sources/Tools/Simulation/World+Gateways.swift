@@ -202,6 +202,10 @@ extension World {
     func acceptGateway(_ connection: Connection, _ hello: Hello, _ process: Process) {
         let thread = process.threads[1 + hello.gatewayWorker(of: process.workers.count)]
         let link = GatewayLink(number: connection.id, hello, access: GatewayAccess(nil), itemBytesMax: 1 << 20)
+        if thread.gatewayLinks.values.contains(where: { link.isOlder(than: $0, rules: options.rules.cluster) }) {
+            connection.atAcceptor.isOpen = false
+            return sayClosed(connection, toOpener: true)
+        }
         let earlier = thread.gatewayLinks.values.filter { $0.caller == link.caller }.map(\.number)
         for number in earlier.sorted() { close(number, by: process, thread) }
         (connection.acceptorThread, connection.acceptorPeer) = (thread.index, link.peer)

@@ -26,6 +26,7 @@ extension World {
     }
 
     func adopt(_ topology: Topology, _ process: Process, _ thread: SimulatedThread) {
+        if thread.index == 1 { adoptPaths(topology, process) }
         for number in thread.rules.adopt(topology, now: now(process).instant) { close(number, by: process, thread) }
         connect(process, thread)
     }
@@ -36,7 +37,10 @@ extension World {
         for number in thread.rules.overdue(now) { close(number, by: process, thread) }
         for peer in thread.rules.due(now) {
             guard let target = nodes.firstIndex(where: { $0.endpoint == peer.cluster }) else { continue }
+            let relay = thread.rules.relay(for: peer)
+            if let relay, listener(of: relay) == nil { continue }
             let connection = newConnection(process, thread, peer: peer.number, target: target)
+            connection.relay = relay.flatMap { listener(of: $0) }
             thread.rules.called(peer, as: connection.id, now: now)
             thread.links[connection.id] = connection
             let lost = network.retransmissionDelay(first: 1_000_000_000, using: &random)
@@ -48,7 +52,7 @@ extension World {
     func arrive(_ connection: Connection, _ kind: Event.Kind) {
         guard connection.atOpener.isOpen else { return }
         let source = connection.opener.node.index
-        if network.isBlocked(source, connection.target) || network.isBlocked(connection.target, source)
+        if isBlocked(connection, source, connection.target) || isBlocked(connection, connection.target, source)
             || nodes[connection.target].isPoweredOff
         {
             // The kernel calls again and again.
@@ -65,7 +69,15 @@ extension World {
         let thread = opener.threads[connection.openerThread]
         var buffer = ByteBuffer()
         thread.rules.reached(connection.id, own: hello(opener, thread)).append(to: &buffer)
-        transmit(buffer.array(), connection, toOpener: false, extraDelay: network.delay(using: &random))
+        let bytes = buffer.array()
+        if connection.relay == nil {
+            transmit(bytes, connection, toOpener: false, extraDelay: network.delay(using: &random))
+        } else {
+            let pass = { [unowned self] in
+                if connection.atOpener.isOpen { transmit(bytes, connection, toOpener: false) }
+            }
+            schedule(.application(pass), after: Self.relayNanoseconds)
+        }
     }
 
     func append(
@@ -156,12 +168,12 @@ extension World {
         let source = toOpener ? connection.target : connection.opener.node.index
         let target = toOpener ? connection.opener.node.index : connection.target
         let isHeld = toOpener ? !connection.atOpener.held.isEmpty : !connection.atAcceptor.held.isEmpty
-        if network.isBlocked(source, target) || isHeld || nodes[target].isPoweredOff {
+        if isBlocked(connection, source, target) || isHeld || nodes[target].isPoweredOff {
             if toOpener { connection.atOpener.held.append(bytes) } else { connection.atAcceptor.held.append(bytes) }
             startPatience(connection, atOpener: !toOpener)
             return
         }
-        if network.isBlocked(target, source) { startPatience(connection, atOpener: !toOpener) }
+        if isBlocked(connection, target, source) { startPatience(connection, atOpener: !toOpener) }
         guard let rate = options.load.linkBytesPerSecond else {
             return deliver(bytes, connection, toOpener: toOpener, after: extraDelay + UInt64(bytes.count) * 2)
         }
@@ -194,6 +206,7 @@ extension World {
     private func startPatience(_ connection: Connection, atOpener: Bool) {
         let isSet = atOpener ? connection.atOpener.willGiveUp : connection.atAcceptor.willGiveUp
         guard !isSet else { return }
+        watchStall(connection, atOpener: atOpener)
         if atOpener { connection.atOpener.willGiveUp = true } else { connection.atAcceptor.willGiveUp = true }
         schedule(
             .gaveUp(connection, atOpener: atOpener),
@@ -212,7 +225,7 @@ extension World {
         let source = atOpener ? connection.opener.node.index : connection.target
         let target = atOpener ? connection.target : connection.opener.node.index
         let isStuck =
-            network.isBlocked(source, target) || network.isBlocked(target, source) || nodes[target].isPoweredOff
+            isBlocked(connection, source, target) || isBlocked(connection, target, source) || nodes[target].isPoweredOff
         if atOpener { connection.atOpener.willGiveUp = false } else { connection.atAcceptor.willGiveUp = false }
         guard isStuck else { return }
         let thread = process.threads[atOpener ? connection.openerThread : connection.acceptorThread]
@@ -310,10 +323,11 @@ extension World {
         let peer = tell(process) { $0.admit(hello, &$1) }
         let thread: SimulatedThread
         switch hello.lane {
-        case .control, .exchange, .gossip, .gateway: thread = process.threads[0]
+        case .control, .exchange, .gossip, .gateway, .relay, .probe: thread = process.threads[0]
         case .data where hello.worker == Hello.replicationWorker: thread = process.replicationThread
         case .data: thread = process.threads[1 + Int(hello.worker) % process.workers.count]
         }
+        if hello.isRelayed { suspect(peer, at: process) }
         let own = self.hello(process, thread)
         guard peer != .none, protocolVersions(process).overlaps(hello.versions),
             let earlier = thread.rules.displaced(by: hello, from: peer, own: own)
@@ -404,6 +418,7 @@ extension World {
 
     private func noteEnd(of connection: Connection, _ process: Process, _ thread: SimulatedThread) {
         noteGatewayEnd(of: connection, process, thread)
+        if thread.rules.isUnanswered(connection.id) { suspect(connection.peer, at: process) }
         follow(thread.rules.ended(connection.id, now: now(process).instant), process, thread)
     }
 
@@ -419,7 +434,7 @@ extension World {
     func sayClosed(_ connection: Connection, toOpener: Bool) {
         let source = toOpener ? connection.target : connection.opener.node.index
         let target = toOpener ? connection.opener.node.index : connection.target
-        if network.isBlocked(source, target) {
+        if isBlocked(connection, source, target) {
             if toOpener { connection.atOpener.isCloseHeld = true } else { connection.atAcceptor.isCloseHeld = true }
             return
         }
@@ -456,12 +471,12 @@ extension World {
             let opener = connection.opener.node.index
             let delay = UInt64.random(in: 1...400, using: &random) * 1_000_000
             if !connection.atOpener.held.isEmpty || connection.atOpener.isCloseHeld,
-                !network.isBlocked(connection.target, opener)
+                !isBlocked(connection, connection.target, opener)
             {
                 releaseHeld(connection, toOpener: true, delay)
             }
             if !connection.atAcceptor.held.isEmpty || connection.atAcceptor.isCloseHeld,
-                !network.isBlocked(opener, connection.target), !nodes[connection.target].isPoweredOff
+                !isBlocked(connection, opener, connection.target), !nodes[connection.target].isPoweredOff
             {
                 releaseHeld(connection, toOpener: false, delay)
             }

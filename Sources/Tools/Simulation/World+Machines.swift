@@ -219,6 +219,7 @@ extension World {
                 if isOrderly { sayClosed(connection, toOpener: true) }
             }
         }
+        if isOrderly { endRelaying(by: process) }
         for client in process.clients { client.lose(in: self) }
         process.clients = []
     }
@@ -243,6 +244,7 @@ extension World {
         process.node.clock.setFrozen(false, at: time)
         process.isPaused = false
         process.resumedAt = time
+        if connections.contains(where: { $0.relay === process }) { release() }
         if time - process.pausedAt >= AbandonmentWatch.stallMilliseconds * 1_000_000 {
             for worker in process.workers {
                 worker.plane.noteStall(now: process.node.instant(at: time), wasFrozen: wasFrozen)

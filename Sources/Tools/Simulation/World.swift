@@ -369,6 +369,7 @@ package final class World {
                 }
             }
             adopt(topology, process, thread)
+        case .relays(let relays): adopt(relays: relays, process, thread)
         case .complete(let completions):
             for completion in completions { work(process, thread) { $0.complete(completion, &$1) } }
         case .signals(let signals):

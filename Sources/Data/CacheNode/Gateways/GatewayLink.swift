@@ -20,6 +20,8 @@ package struct GatewayLink: Sendable {
     package let number: UInt32
     /// Who calls. A new link of the same caller replaces the old one, whose unread requests the gateway sends again.
     package let caller: (gateway: NodeID, worker: UInt8)
+    package let isRelayed: Bool
+    private let callSerial: UInt64
     private let access: GatewayAccess
     private let supportedVersion: ClusterVersion
     private let frameBytesMax: Int
@@ -31,6 +33,7 @@ package struct GatewayLink: Sendable {
     package init(number: UInt32, _ hello: Hello, access: GatewayAccess, itemBytesMax: Int) {
         self.number = number
         caller = (hello.node, hello.worker)
+        (isRelayed, callSerial) = (hello.isRelayed, hello.callSerial)
         self.access = access
         supportedVersion = hello.supportedVersion
         // A flush lists each slice in six bytes.
@@ -38,6 +41,11 @@ package struct GatewayLink: Sendable {
     }
 
     package var peer: PeerNumber { PeerNumber(number | Self.peerBit) }
+
+    /// Whether the same caller opened this link before another one. It was then delayed in a relay, and is refused.
+    package func isOlder(than other: GatewayLink, rules: ClusterRules = .all) -> Bool {
+        caller == other.caller && callSerial < other.callSerial && rules.refusesLateGatewayCalls
+    }
 
     /// The report that `receive` has found, once.
     package mutating func takeReport() -> GatewayReport? { report.take() }

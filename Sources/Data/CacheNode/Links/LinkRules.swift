@@ -29,6 +29,8 @@ package struct LinkRules: Sendable {
     /// nobody who is further away could be one. The kernel by itself would call again after one second, three and
     /// seven, and find the way open long after a cut was over.
     package static let attemptMilliseconds: UInt64 = 300
+    /// The same through a relay, which includes the handshake with it.
+    static let relayedAttemptMilliseconds: UInt64 = 1000
     /// How long a member that is gone by gossip may still answer what it was asked: one that left in order has done with
     /// everything, and nobody need wonder whether a write took effect.
     package static let farewellMilliseconds: UInt64 = 300
@@ -69,6 +71,12 @@ package struct LinkRules: Sendable {
         var serial: UInt64 = 0
         /// The newest cluster version that the member supports; nil until it has sent its hello.
         var supported: ClusterVersion?
+        /// Whoever opened it.
+        var isRelayed = false
+        /// The member through which this thread has opened it.
+        var relay: NodeID?
+        /// Of the hello with which the member has opened it.
+        var callSerial: UInt64 = 0
     }
 
     private let clusterName: String
@@ -82,6 +90,10 @@ package struct LinkRules: Sendable {
     private var incoming: [PeerNumber: [UInt32]] = [:]
     private var serial: UInt64 = 0
     private var redials: RedialSchedule
+    /// See `PathFinder.relays`.
+    private var relays: [NodeID: NodeID] = [:]
+    /// Of this thread's last call.
+    private var callSerial: UInt64 = 0
     /// When `overdue` or `due` may have something next, no later.
     package private(set) var nextDeadline = Instant.distantFuture
 
@@ -127,6 +139,30 @@ package struct LinkRules: Sendable {
         return gone.sorted()
     }
 
+    /// Follows the `PathFinder`.
+    ///
+    /// - Returns: the connections on paths that are given up, to be closed.
+    package mutating func adopt(relays: [NodeID: NodeID]) -> [UInt32] {
+        let old = exchange(&self.relays, with: relays)
+        let outdated = links.filter { _, link in
+            let relay = relays[link.nodeGeneration.node]
+            guard relay != old[link.nodeGeneration.node] else { return false }
+            // The member looks after the relayed connections that it has opened.
+            return link.isRelayed ? link.relay != nil : relay != nil
+        }
+        return outdated.keys.sorted()
+    }
+
+    /// The member through which another one is to be called; nil to call it directly.
+    package func relay(for peer: Topology.Peer) -> Topology.Peer? {
+        relays[peer.nodeGeneration.node].flatMap { topology?.peer(withID: $0) }
+    }
+
+    /// Whether a call has not reached its member's machine. If it ends so, the path is suspect.
+    package func isUnanswered(_ link: UInt32) -> Bool {
+        if case .called = links[link]?.stage { true } else { false }
+    }
+
     /// Whether the connection is with an earlier generation of that node. A process that goes on in another generation
     /// asks again what it had asked there: read after that, a write would take effect twice.
     private func isOutlived(_ link: Link, by nodeGeneration: NodeGeneration) -> Bool {
@@ -162,12 +198,17 @@ package struct LinkRules: Sendable {
 
     /// A member is being called.
     package mutating func called(_ peer: Topology.Peer, as link: UInt32, now: Instant) {
-        let until = now.advanced(byMilliseconds: Self.attemptMilliseconds)
+        let via = relay(for: peer)?.nodeGeneration.node
+        let until = now.advanced(
+            byMilliseconds: via == nil ? Self.attemptMilliseconds : Self.relayedAttemptMilliseconds
+        )
         links[link] = Link(
             peer: peer.number,
             nodeGeneration: peer.nodeGeneration,
             caller: nil,
-            stage: .called(until: until)
+            stage: .called(until: until),
+            isRelayed: via != nil,
+            relay: via
         )
         outgoing[peer.number] = link
         nextDeadline = min(nextDeadline, until)
@@ -182,6 +223,9 @@ package struct LinkRules: Sendable {
         var own = restricted(own)
         guard let nodeGeneration = links[link]?.nodeGeneration else { return own }
         own.addressee = nodeGeneration.node
+        own.isRelayed = links[link]?.isRelayed ?? false
+        if own.isRelayed || callSerial > 0 { callSerial += 1 }
+        own.callSerial = callSerial
         own.origin = topology.flatMap { $0.peer($0.own)?.cluster }
         return own.lane == .data ? sharing(own, with: nodeGeneration) : own
     }
@@ -234,6 +278,11 @@ package struct LinkRules: Sendable {
         }
         guard hello.supportedVersion >= clusterVersion else { return nil }
         var earlier = link(from: peer, caller: hello.worker)
+        if let present = earlier.flatMap({ links[$0] }), hello.callSerial < present.callSerial,
+            clusterRules.refusesLateCalls
+        {
+            return nil
+        }
         if let serial = Self.serial(ofTwin: hello, own: own), let number = outgoing[peer], let present = links[number] {
             if case .reached = present.stage, own.node < hello.node { return nil }
             guard serial > present.serial else { return nil }
@@ -261,7 +310,9 @@ package struct LinkRules: Sendable {
             nodeGeneration: hello.nodeGeneration,
             caller: hello.worker,
             stage: .works,
-            serial: serial ?? 0
+            serial: serial ?? 0,
+            isRelayed: hello.isRelayed,
+            callSerial: hello.callSerial
         )
         links[link]?.supported = hello.supportedVersion
         incoming[peer, default: []].append(link)
