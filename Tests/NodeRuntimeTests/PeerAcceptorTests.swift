@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test(arguments: [Hello.Lane.control, .data, .exchange, .gossip, .gateway])
-    func `a gateway's key opens only the gateways' lane`(_ lane: Hello.Lane) throws {
+    func `a gateway's key opens none of the members' lanes`(_ lane: Hello.Lane) throws {
         let peer = try TestPeer(on: EventLoop(), keyRing: randomKeyRing())
         let (shared, material) = (peer.node.shared, [UInt8](repeating: 3, count: GatewayKey.bytes))
         let key = try GatewayKey(name: "web", tenants: "*", rights: "read,write,flush,list", material: material)

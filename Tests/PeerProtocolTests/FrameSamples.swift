@@ -172,6 +172,7 @@ enum FrameSamples {
         if Bool.random(using: &random) {
             hello.addressee = NodeID(using: &random)
             hello.origin = Endpoint(.v4(UInt32(truncatingIfNeeded: random.next())), port: 11_212)
+            if hello.generation.isMultiple(of: 2) { (hello.callSerial, hello.isRelayed) = (7, true) }
         }
         return hello
     }

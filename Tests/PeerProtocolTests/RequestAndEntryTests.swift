@@ -341,6 +341,6 @@ import Testing
     }
 
     @Test func `a lane that does not exist is malformed`() {
-        #expect(throws: MalformedBytes.self) { try shortHello(lane: 5) }
+        #expect(throws: MalformedBytes.self) { try shortHello(lane: 7) }
     }
 }

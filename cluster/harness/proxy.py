@@ -55,6 +55,8 @@ class Rule:
     """What happens to the packets of one protocol from one node to another. Chances are from 0 to 1."""
 
     cut: bool = False
+    # Longer packets are cut, as by a wrong MTU.
+    bytes_max: int = 1 << 16
     loss: float = 0.0
     # Seconds that every packet takes, and at most so many more by chance: with the second, packets overtake each other.
     delay: float = 0.0
@@ -134,7 +136,7 @@ class Forwarder:
         way = (source, *read)
         rule = self.rules.get(way, PLAIN)
         counts = self.counts.setdefault(way, Counts())
-        if rule.cut:
+        if rule.cut or len(packet) > rule.bytes_max:
             counts.cut += 1
             return []
         if rule.loss and self._random.random() < rule.loss:
