@@ -111,6 +111,8 @@ enum FrameSamples {
                     allSettings: Bool.random(using: &random) ? "" : text(90, &random)
                 )
             ),
+            .healthProbe(HealthProbe(number: random.next(), isFullSize: false, isEcho: true, pausedMilliseconds: 7)),
+            .health(health),
             .readRequest(
                 ReadRequest(
                     askedAt: Bool.random(using: &random) ? nil : Instant(nanoseconds: random.next() | 1),
@@ -458,5 +460,17 @@ final class GuardedMemory {
             if let from = source.baseAddress { start.copyMemory(from: from, byteCount: source.count) }
         }
         return try body(UnsafeRawBufferPointer(start: start, count: bytes.count))
+    }
+}
+
+extension FrameSamples {
+    fileprivate static var health: HealthReport {
+        let node = NodeID(high: 1, low: 2)
+        var report = HealthReport()
+        report.suspect = node
+        report.findings = [
+            .init(node: node, evidence: nil), .init(node: node, evidence: SickEvidence(.pauses, percent: 88)),
+        ]
+        return report
     }
 }

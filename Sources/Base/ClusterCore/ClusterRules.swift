@@ -80,6 +80,22 @@ package struct ClusterRules: RuleSet {
     package var newSeedsResetGateways = true
     /// A gateway whose topology is late is not cut off while nodes respond.
     package var gatewaysOutlastLateFeeds = true
+    /// A node that is far worse than the others is quarantined.
+    package var quarantinesSickNodes = true
+    /// A fault that all nodes share quarantines none.
+    package var comparesSickNodes = true
+    /// No node is quarantined while the cluster could not tolerate its failure.
+    package var quarantineNeedsTolerance = true
+    /// A quarantined node is fenced, so that no write waits for it.
+    package var fencesQuarantinedNodes = true
+    /// It passes on the leadership of the log.
+    package var quarantinedNodesDoNotLead = true
+    /// It returns when its probes have passed for a while.
+    package var quarantinedNodesReturn = true
+    /// A slice that only it has, and that it can neither serve nor transfer, restarts empty.
+    package var abandonsStuckLastCopies = true
+    /// A primary removes a late replica only after a full-size probe has reached another node.
+    package var sickPrimariesKeepReplicas = true
 
     package init() {}
 }

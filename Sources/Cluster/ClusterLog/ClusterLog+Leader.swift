@@ -180,7 +180,7 @@ extension ClusterLog {
     }
 
     /// The new primaries of a generation's slices, by the ring. A slice with one replica left needs no choice.
-    private func reassignments(of nodeGeneration: NodeGeneration) -> [SliceAssignment] {
+    func reassignments(of nodeGeneration: NodeGeneration) -> [SliceAssignment] {
         guard let slot = table.slot(of: nodeGeneration) else { return [] }
         return assignments(max: configuration.assignmentsMax) { slice in
             let row = table[slice]
@@ -195,10 +195,11 @@ extension ClusterLog {
     /// Slices that nobody has, or that only a node had which will not come back with them, and who is to begin them.
     private func emptyStarts() -> [SliceAssignment] {
         if desired.width == 0 || table.unassignedCount == 0 { return [] }
-        let live = desired.owners.filter { owner in
+        var live = desired.owners.filter { owner in
             !table.hasEnded(owner)
                 && member(owner.node).map { $0.nodeGeneration == owner && !$0.isDown && !$0.isGone } == true
         }
+        if live.count > 1, let sick = table.quarantinedNode { live.removeAll { $0.node == sick } }
         let isLive = Set(live)
         return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
             let row = table[slice]

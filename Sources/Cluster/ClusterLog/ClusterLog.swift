@@ -647,6 +647,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         switch entry {
         case .end(let nodeGeneration, isOver: false, _): leaderState?.watch.noteCommitted(nodeGeneration, now: now)
         case .over(let nodeGeneration): leaderState?.watch.forget(nodeGeneration)
+        case .quarantine: news.concernsGenerations = true
         default: break
         }
     }

@@ -120,6 +120,8 @@ extension TableEntry {
         case weigh
         case comeBack
         case configure
+        case quarantine
+        case abandon
     }
 
     private var kind: Kind {
@@ -139,6 +141,8 @@ extension TableEntry {
         case .weigh: .weigh
         case .comeBack: .comeBack
         case .configure: .configure
+        case .quarantine: .quarantine
+        case .abandon: .abandon
         }
     }
 
@@ -152,7 +156,8 @@ extension TableEntry {
             buffer.append(nodeGeneration)
             buffer.append(isOver ? 1 as UInt8 : 0)
             buffer.append(reassignments)
-        case .over(let nodeGeneration), .begin(let nodeGeneration): buffer.append(nodeGeneration)
+        case .over(let nodeGeneration), .begin(let nodeGeneration), .abandon(let nodeGeneration):
+            buffer.append(nodeGeneration)
         case .startEmpty(let assignments, let knownIndex):
             buffer.appendInteger(knownIndex)
             buffer.append(assignments)
@@ -167,6 +172,7 @@ extension TableEntry {
             buffer.append(nodeGeneration)
             buffer.appendInteger(last)
         case .configure(let profile): profile.append(to: &buffer)
+        case .quarantine(let quarantine): quarantine.append(to: &buffer)
         }
     }
 
@@ -199,6 +205,8 @@ extension TableEntry {
                 let nodeGeneration = try reader.nodeGeneration()
                 result.append(.resume(nodeGeneration, after: try reader.generation()))
             case .configure: result.append(.configure(try ClusterProfile(&reader)))
+            case .quarantine: result.append(.quarantine(try Quarantine(&reader)))
+            case .abandon: result.append(.abandon(try reader.nodeGeneration()))
             }
         }
         return result

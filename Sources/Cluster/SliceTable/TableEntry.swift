@@ -27,6 +27,10 @@ package enum TableEntry: Hashable, Sendable {
     /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
     /// A version is proposed only when all members support it.
     case configure(ClusterProfile)
+    /// Begins or lifts a quarantine. It has no effect while another node is quarantined. From cluster version 4 on.
+    case quarantine(Quarantine)
+    /// No slice waits any longer for the next generation of the quarantined node. From cluster version 4 on.
+    case abandon(NodeGeneration)
 }
 
 /// What the primary of slices wants, or the one before that has not released the slice.

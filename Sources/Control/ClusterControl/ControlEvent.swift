@@ -48,6 +48,8 @@ package enum ControlEvent: Sendable {
     /// It stops although it is still the primary of so many slices: nobody could take them in time.
     case leftBehind(slices: Int)
     case stalled(milliseconds: UInt64)
+    case quarantined(name: String, SickEvidence)
+    case quarantineEnded(name: String)
     /// The items of the previous process cannot be used.
     case keptItemsDiscarded(reason: String)
 }

@@ -123,6 +123,10 @@ extension ControlPlane {
             call.turn.send(.orderReply(id: id, refusal: outcome.replyText), to: peer)
         case .orderReply(let id, let refusal):
             requests.receive(id, OrderOutcome(replyText: refusal))
+        case .healthProbe(let probe): receive(probe, from: peer, link: link, &call)
+        case .health(let report):
+            let sender = peers[index].nodeGeneration.node
+            peers.health.board.note(report, from: sender, now: call.now.instant)
         case .keyRing(let ring): receive(ring, from: peer, &call)
         case .doctorCheck(let number, let round):
             answerDoctorCheck(number, round, from: peer, link: link, &call)

@@ -166,6 +166,7 @@ extension ControlPlane {
     /// Rows of the table are others now: the shards follow.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
         hasten(call.now.instant, concernsMembers: news.concernsAll || news.concernsGenerations)
+        followQuarantine(&call)
         let concernsAll = decideAboutKeptStore(&call) || news.concernsAll
         // Shards that have forgotten their slices have forgotten which members read from replicas, too.
         if concernsAll { forgetSentPeers() }

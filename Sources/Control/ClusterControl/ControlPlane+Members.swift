@@ -77,7 +77,8 @@ extension ControlPlane {
             slot: log.table.slot(of: nodeGeneration),
             isReachable: peers.isReachable(index) && peers[index].downSince == nil,
             isStopping: peers[index].isStopping,
-            readsReplicas: peers[index].report.readsReplicas
+            readsReplicas: peers[index].report.readsReplicas,
+            isQuarantined: peers.isQuarantined(index)
         )
         send(status, &call)
     }
@@ -133,7 +134,11 @@ extension ControlPlane {
 
     /// The records of those that the ring is to be made of, by id.
     private func ringRecords(isRebalancePaused: Bool, _ now: Now) -> [MemberRecord] {
-        let records = membership.ringMembers(now: now.instant) { id in isRebalancePaused && ring.contains(id) }
+        var records = membership.ringMembers(now: now.instant) { id in isRebalancePaused && ring.contains(id) }
+        let delay = configuration.changeable.rereplicationDelayMilliseconds
+        if records.count > 1, let sick = peers.health.judge.node(forMilliseconds: delay, now: now.instant) {
+            records.removeAll { $0.id == sick }
+        }
         let own = membership.ownRecord.id
         if membership.isJoined, !lifecycle.isDeparting { return records }
         return records.filter { $0.id != own }

@@ -15,10 +15,14 @@ extension ControlPlane {
             if mayDefer(proposal, of: slice) {
                 let pace = log.pace
                 localLog.deferred.add(proposal, of: slice, pace, now: now)
+            } else if proposal.kind == .drop {
+                proposeDrop(proposal, of: slice, &call)
             } else {
                 localLog.note(proposal, of: slice, now: now)
             }
+        case .silent(let peer): suspect(peer, now: now)
         case .late(let peer):
+            suspect(peer, now: now)
             localLog.deferred.hasten(now: now)
             if peers.noteLate(peer, now: now) { call.effects.append(.log(.late(name: peers[peer].name))) }
         case .wantsLease: localLog.log.renewLeaseIfAffordable(now: now)

@@ -73,6 +73,7 @@ extension ControlPlane {
             case .up: break
             }
             if !hasQuorum(now: now.instant) { reasons.append("no serving lease: no quorum") }
+            if isQuarantined { reasons.append("quarantined") }
             if unavailable > 0 { reasons.append(withoutPrimary) }
             if reasons.isEmpty, !lifecycle.hadReplicas { reasons.append("replicas are resyncing") }
         }
@@ -111,7 +112,7 @@ extension ControlPlane {
             lifecycle: membership.ownRecord.lifecycle,
             isReady: reasons.isEmpty,
             notReadyBecause: reasons,
-            takesClients: reasons.isEmpty || isBetweenPrograms
+            takesClients: reasons.isEmpty || (isBetweenPrograms && !isQuarantined)
                 || (lifecycle.hadReplicas && reasons == [withoutPrimary]),
             outcomes: outcomes,
             rebalancePause: ring.rebalancePause.engagement,

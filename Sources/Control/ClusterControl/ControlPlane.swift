@@ -222,6 +222,7 @@ package struct ControlPlane: ~Copyable {
             routines,
             localLog.nextDeadline,
             requests.nextDeadline,
+            peers.health.nextDeadline,
             publisher.nextDeadline
         )
     }
@@ -253,6 +254,7 @@ package struct ControlPlane: ~Copyable {
                 ticking = Routine(due: call.now.instant.advanced(byMilliseconds: tickMilliseconds))
             }
         }
+        advanceHealth(&call)
         advanceLog(&call)
         publishIfDue(&call)
     }
@@ -299,7 +301,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether there is nobody whose absence has to last for something to follow, and the ring is what it is to be.
     private var areAllWell: Bool {
-        guard !lifecycle.isStopping, membership.isJoined, ring.isSettled else { return false }
+        guard !lifecycle.isStopping, membership.isJoined, ring.isSettled, quarantinedNode == nil else { return false }
         return membership.members.allSatisfy { $0.liveness == .alive }
     }
 

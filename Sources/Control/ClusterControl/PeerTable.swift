@@ -60,6 +60,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var isShortOfDescriptors = false
     /// This node's disk tier; nil without one.
     private(set) var diskTier: DiskTierReport?
+    var health = HealthWatch()
 
     init(own: MemberRecord, workers: Int, now: Instant) {
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
@@ -103,6 +104,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// Whether this node calls the peer through a relay.
     func isRelayed(_ index: Int) -> Bool { relaying.relays[peers[index].nodeGeneration.node] != nil }
 
+    func isQuarantined(_ index: Int) -> Bool { peers[index].nodeGeneration.node == health.judge.node }
+
     func isAway(_ index: Int) -> Bool {
         if index == Self.ownIndex { return false }
         return peers[index].isGone || peers[index].downSince != nil || peers[index].record == nil
@@ -113,7 +116,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         guard let record = peers[Int(owner.value)].record, record.liveness == .alive, !record.isWitness else {
             return false
         }
-        return record.lifecycle == .up || record.lifecycle == .joining
+        return (record.lifecycle == .up || record.lifecycle == .joining) && !isQuarantined(Int(owner.value))
     }
 
     /// Whether another member could take what a node that stops still holds.
@@ -177,6 +180,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
     mutating func setControlLane(_ index: Int, isUp: Bool, now: Instant) {
         if isUp != peers[index].isControlConnected { peers[index].disconnectedSince = isUp ? nil : now }
         peers[index].isControlConnected = isUp
+        health.prober.noteConnectionChange(with: peers[index].nodeGeneration.node, now: now)
         // A new connection gets the present report, which may be newer than the one that the others have.
         if isUp, own.report != sentReport { doReportsDiffer = true }
     }

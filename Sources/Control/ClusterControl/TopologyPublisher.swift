@@ -137,6 +137,7 @@ struct TopologyPublisher: Sendable {
                     cluster: record.cluster,
                     zone: record.zone,
                     readsReplicas: peers[index].report.readsReplicas && !peers[index].isStopping
+                        && !peers.isQuarantined(index)
                 )
             )
         }

@@ -160,6 +160,9 @@ package final class EventLog: Sendable {
         case .handingOver(let slices): logger.notice("handing off slices", metadata: ["slices": "\(slices)"])
         case .leftBehind(let slices):
             logger.warning("stopping before all slices were handed off", metadata: ["slices": "\(slices)"])
+        case .quarantined(let name, let evidence):
+            logger.warning("a sick node was quarantined", metadata: ["node": "\(name)", "evidence": "\(evidence)"])
+        case .quarantineEnded(let name): logger.notice("a quarantine has ended", metadata: ["node": "\(name)"])
         case .keptItemsDiscarded(let reason):
             logger.warning("starting empty: the previous items cannot be used", metadata: ["reason": "\(reason)"])
         case .stalled(let milliseconds):

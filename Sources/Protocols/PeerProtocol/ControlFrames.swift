@@ -26,6 +26,8 @@ package enum ControlMessage: Hashable, Sendable {
     /// What somebody asks of the receiver's admin port by way of the sender: path and query of a GET.
     case question(id: UInt64, target: String)
     case answer(id: UInt64, PeerAnswer)
+    case healthProbe(HealthProbe)
+    case health(HealthReport)
 }
 
 /// What an admin port answered.
@@ -365,6 +367,8 @@ extension ControlMessage {
         case .doctorReply(let reply): reply.appendFields(to: &buffer)
         case .readRequest(let request): request.appendFields(to: &buffer)
         case .readPermit(let permit): permit.appendFields(to: &buffer)
+        case .healthProbe(let probe): probe.appendFields(to: &buffer)
+        case .health(let report): report.appendFields(to: &buffer)
         case .question(let id, _): buffer.appendInteger(id)
         case .answer(let id, let answer):
             buffer.appendInteger(id)
@@ -380,6 +384,8 @@ extension ControlMessage {
     private func appendRest(to buffer: inout ByteBuffer) {
         switch self {
         case .report(let report): report.appendText(to: &buffer)
+        case .healthProbe(let probe): probe.appendPadding(to: &buffer)
+        case .health(let report): report.appendList(to: &buffer)
         case .log(let message, _): buffer.append(message)
         case .orderReply(_, let refusal): buffer.append(refusal)
         case .keyRing(let ring): buffer.append(ring.encoded)
@@ -418,6 +424,8 @@ extension ControlMessage {
         case .stopping: self = .stopping
         case .readRequest: self = .readRequest(try ReadRequest(&fields))
         case .readPermit: self = .readPermit(try ReadPermit(&fields))
+        case .healthProbe: self = .healthProbe(try HealthProbe(&fields, padding: &reader))
+        case .health: self = .health(try HealthReport(&fields, list: &reader))
         case .question:
             let id = try fields.integer(UInt64.self)
             guard let target = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }
@@ -445,6 +453,8 @@ extension ControlMessage {
         case .doctorReply: .doctorReply
         case .readRequest: .readRequest
         case .readPermit: .readPermit
+        case .healthProbe: .healthProbe
+        case .health: .health
         case .question: .question
         case .answer: .answer
         }

@@ -64,6 +64,8 @@ public enum Frame {
         case topology = 38
         /// From cluster version 4 on.
         case comparison = 39
+        case healthProbe = 46
+        case health = 47
         case repair = 51
     }
 

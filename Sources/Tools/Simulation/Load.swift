@@ -49,6 +49,8 @@ package struct Load: Hashable, Sendable {
     package var hasCompression = false
     /// What a machine has sent and the network lost is not sent again once its power is gone.
     package var diesWithPower = false
+    /// Whether nodes look for sick members, as real ones always do. Their probes change the order of all later events.
+    package var hasQuarantine = false
     /// Nil: cache-aside is off, and no application uses it.
     package var aside: AsideLoad?
 

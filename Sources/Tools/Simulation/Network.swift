@@ -14,6 +14,7 @@ struct Network {
     var slowMicroseconds: ClosedRange<UInt64> = 500...8000
     /// Topologies for gateways arrive no earlier.
     var feedsResumeAt: UInt64 = 0
+    var sick = SickMachines()
     static let usualDuplicateThousandths: UInt64 = 5
     static let usualDelayMicroseconds: ClosedRange<UInt64> = 50...300
     private(set) var blocked: Set<Path> = []
@@ -32,7 +33,7 @@ struct Network {
     /// Whether it has no fault, and only the usual losses and delays.
     var isUsual: Bool {
         let usual = Network()
-        return !isSplit && linkLossThousandths == 0 && lossThousandths <= usual.lossThousandths
+        return !isSplit && sick.isEmpty && linkLossThousandths == 0 && lossThousandths <= usual.lossThousandths
             && delayMicroseconds == usual.delayMicroseconds && slowOneIn == usual.slowOneIn
     }
 

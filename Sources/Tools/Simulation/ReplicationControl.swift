@@ -39,6 +39,10 @@ package enum Invariant: String, Sendable {
     case noNeedlessFencing = "FENCED"
     /// Reads do not wait for a failover.
     case promptReads = "SLOW READ"
+    /// No write waits, and no slice is unserved, for longer than the schedule allows.
+    case promptWrites = "P6"
+    /// A node is quarantined if it is sick and can be spared, and only then.
+    case rightQuarantine = "WRONG QUARANTINE"
     /// A row that was queried before a delete or flush is not read after it, or with a pool only for a second.
     case freshRows = "STALE ROW"
     case noStampede = "STAMPEDE"
@@ -95,7 +99,7 @@ package struct ReplicationControl: Sendable {
     }
 
     package static let all =
-        replication + lateWrites + cacheAside + diskTier + nearCache + outages + brokenLinks + cluster
+        replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -132,6 +132,7 @@ extension Scenario {
         if !isPlain { scenario.load.aside = AsideLoad.drawn(seed: seed, for: scenario) }
         if scenario.load.aside != nil { operations.switchCacheAside(in: &scenario.steps) }
         if !isPlain { TierDraw.apply(to: &scenario, seed: seed, nodes: nodes) }
+        if !isPlain { scenario.drawSickNode(seed: seed, members: machineFaults.members) }
         if !isPlain { scenario.drawStrangers(seed: seed, members: machineFaults.members) }
         if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
         return scenario

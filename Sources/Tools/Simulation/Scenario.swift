@@ -173,6 +173,12 @@ package struct Scenario: Sendable {
         case nearRace(NearRace)
         case linkRace(LinkRace)
         case outageRace(OutageRace)
+        /// Until the next `heal`.
+        case sicken(Int, Sickness)
+        /// Within so many milliseconds exactly these nodes are quarantined, and another leads the log.
+        case awaitQuarantine(UInt64, [Int])
+        /// For so many milliseconds, which pass, no request at a healthy host takes longer than the limit.
+        case expectLatency(UInt64, limit: UInt64)
     }
 
     package var name: String
@@ -445,6 +451,9 @@ extension Scenario {
         case .copyDisk(let source, let index): world.copyDisk(from: source, to: index)
         case .burst(let count, let valueBytes): world.burst(count: count, valueBytes: valueBytes)
         case .readBursts(let keys): world.readBursts(keysPerGet: keys)
+        case .sicken(let index, let sickness): world.sicken(index, sickness)
+        case .awaitQuarantine(let limit, let indices): world.awaitQuarantine(of: indices, within: limit)
+        case .expectLatency(let milliseconds, let limit): world.expectLatency(milliseconds: milliseconds, limit: limit)
         case .checkBursts: world.checkBursts()
         case .expectRecovered(let index): world.expectRecovered(index)
         case .diskRace(let race): world.run(race)
@@ -461,7 +470,7 @@ extension Scenario {
     /// The scenarios that are run by name.
     package static let all =
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
-        + ofLargeClusters
+        + ofLargeClusters + ofSickNodes
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

@@ -13,6 +13,7 @@ package struct Schedule: Sendable {
     enum Option: String, CaseIterable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
+        case quarantine
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
@@ -86,6 +87,7 @@ package struct Schedule: Sendable {
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
+        if load.hasQuarantine { options.append("quarantine=true") }
         options += load.aside?.options ?? []
         options += load.disk?.options ?? []
         if scenario.racers != 0 { options.append("racers=\(scenario.racers)") }
@@ -166,6 +168,7 @@ package struct Schedule: Sendable {
         case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()
+        case .quarantine: scenario.load.hasQuarantine = try flag()
         case .diesWithPower: scenario.load.diesWithPower = try flag()
         case .aside:
             guard let style = AsideLoad.Style(rawValue: String(parts[1])) else {

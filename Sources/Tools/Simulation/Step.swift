@@ -11,7 +11,8 @@ extension Scenario.Step {
         case late, beginStrict, endStrict, flushLater, beginTimes, endTimes, endReadTimes, stopWrites, visit
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
-        case limitSavedStore, linkRace
+        case limitSavedStore
+        case sicken, awaitQuarantine, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
         case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
@@ -119,6 +120,10 @@ extension Scenario.Step {
         case .burst(let count, let valueBytes): "burst \(count) \(valueBytes)"
         case .readBursts(let keys): "readBursts \(keys)"
         case .checkBursts: "checkBursts"
+        case .sicken(let node, let sickness): "sicken \(name(node)) \(sickness)"
+        case .awaitQuarantine(let limit, let nodes):
+            (["awaitQuarantine \(limit)"] + nodes.map(name)).joined(separator: " ")
+        case .expectLatency(let milliseconds, let limit): "expectLatency \(milliseconds) \(limit)"
         case .expectRecovered(let node): "expectRecovered \(name(node))"
         case .diskRace(let race): "diskRace \(race)"
         case .linkRace(let race): "linkRace \(race)"
@@ -235,6 +240,9 @@ extension Scenario.Step {
             self = .burst(count, valueBytes: Int(try words.number("a number of bytes", in: 16...1_000_000)))
         case .readBursts: self = .readBursts(keysPerGet: Int(try words.number("a number of keys", in: 1...10_000)))
         case .checkBursts: self = .checkBursts
+        case .sicken: self = .sicken(try words.node(), try words.choice("sickness"))
+        case .awaitQuarantine: self = .awaitQuarantine(try words.number("a time"), try words.nodes())
+        case .expectLatency: self = .expectLatency(try words.number("a time"), limit: try words.number("a time"))
         case .expectRecovered: self = .expectRecovered(try words.node())
         case .linkRace: self = .linkRace(try words.choice("race"))
         case .outageRace: self = .outageRace(try words.choice("race"))
@@ -261,7 +269,9 @@ extension Scenario.Step {
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
             nodes
-        case .limitSavedStore(let node, _): [node]
+        case .limitSavedStore(let node, _), .sicken(let node, _): [node]
+        case .awaitQuarantine(_, let nodes): nodes
+        case .expectLatency: []
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
             .copyDisk(let left, let right), .swapAddresses(let left, let right):
             [left, right]

@@ -168,7 +168,9 @@ extension World {
         let source = toOpener ? connection.target : connection.opener.node.index
         let target = toOpener ? connection.opener.node.index : connection.target
         let isHeld = toOpener ? !connection.atOpener.held.isEmpty : !connection.atAcceptor.held.isEmpty
-        if isBlocked(connection, source, target) || isHeld || nodes[target].isPoweredOff {
+        if isBlocked(connection, source, target) || network.sick.loses(bytes: bytes.count, source, target) || isHeld
+            || nodes[target].isPoweredOff
+        {
             if toOpener { connection.atOpener.held.append(bytes) } else { connection.atAcceptor.held.append(bytes) }
             startPatience(connection, atOpener: !toOpener)
             return
@@ -189,7 +191,8 @@ extension World {
     }
 
     private func deliver(_ bytes: [UInt8], _ connection: Connection, toOpener: Bool, after extraDelay: UInt64) {
-        let lost = network.retransmissionDelay(using: &random)
+        var lost = network.retransmissionDelay(using: &random)
+        lost += network.sick.delay(to: toOpener ? connection.opener.node.index : connection.target, using: &random)
         let delay = network.delay(using: &random) + extraDelay + lost + feedDelay(of: bytes)
         if toOpener {
             let at = max(connection.atOpener.lastArrival + 1, time + delay)
@@ -208,9 +211,11 @@ extension World {
         guard !isSet else { return }
         watchStall(connection, atOpener: atOpener)
         if atOpener { connection.atOpener.willGiveUp = true } else { connection.atAcceptor.willGiveUp = true }
+        // The time to a quarantine depends on the kernel's real timeout.
+        let milliseconds: ClosedRange<UInt64> = network.sick.isEmpty ? 1000...15_000 : 3000...3300
         schedule(
             .gaveUp(connection, atOpener: atOpener),
-            after: UInt64.random(in: 1000...15_000, using: &random) * 1_000_000
+            after: UInt64.random(in: milliseconds, using: &random) * 1_000_000
         )
     }
 
@@ -227,7 +232,7 @@ extension World {
         let isStuck =
             isBlocked(connection, source, target) || isBlocked(connection, target, source) || nodes[target].isPoweredOff
         if atOpener { connection.atOpener.willGiveUp = false } else { connection.atAcceptor.willGiveUp = false }
-        guard isStuck else { return }
+        guard isStuck || network.sick.loses(source, target) else { return }
         let thread = process.threads[atOpener ? connection.openerThread : connection.acceptorThread]
         log("\(process.node.name) gives up its connection with \(nodes[target].name)")
         close(connection, by: process, thread)
@@ -374,7 +379,7 @@ extension World {
             return
         }
         guard thread.index == 0, let message = try ControlMessage(kind, body) else { throw MalformedBytes() }
-        tell(process) { $0.receive(message, from: peer, &$1) }
+        tell(process) { $0.receive(message, from: peer, link: kind == .healthProbe ? connection.id : nil, &$1) }
     }
 
     private func linkChanged(_ peer: PeerNumber, _ isUp: Bool, _ process: Process, _ thread: SimulatedThread) {

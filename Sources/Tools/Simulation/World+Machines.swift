@@ -53,6 +53,7 @@ extension World {
         configuration.newestVersion = node.program
         if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
+        configuration.watchesHealth = options.load.hasQuarantine
         if node.program < .fourth { configuration.rules.mergesNeedSeeds = false }
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices
@@ -188,7 +189,7 @@ extension World {
 
     /// From now on what a node has may be lost or doubted. One that was stopped before, and is back, no longer counts as
     /// one that left everything to others.
-    private func hurt(_ index: Int) {
+    func hurt(_ index: Int) {
         monitor.impaired.insert(index)
         monitor.doubted.remove(index)
         if isAlive(index) { monitor.stopped.remove(index) }
@@ -306,6 +307,7 @@ extension World {
         network.delayMicroseconds = Network.usualDelayMicroseconds
         network.duplicateThousandths = Network.usualDuplicateThousandths
         network.unblockAll()
+        network.sick.heal()
         network.lossThousandths = 5
         network.linkLossThousandths = 0
         network.slowOneIn = 200

@@ -538,6 +538,9 @@ package final class World {
             let bytes = UnsafeRawBufferPointer(rebasing: thread.turn.bytes.bytes[send.start..<send.end])
             append(bytes, to: connection, process, thread, isUrgent: send.isUrgent)
         }
+        if !options.load.hasQuarantine, !thread.turn.signals.isEmpty {
+            thread.turn.signals.removeAll { if case .silent = $0 { true } else { false } }
+        }
         let rest = (thread.turn.completions, thread.turn.signals)
         thread.turn.removeAll()
         return rest

@@ -8,6 +8,8 @@ struct DesiredPlacement {
     private var desired: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
     /// The node is about to end, and gives away what it has.
     private(set) var isStopping = false
+    /// The node gives away its slices too, but keeps their items as the base of a later resync.
+    var isQuarantined = false
     private let substitutesOwners: Bool
 
     init(_ configuration: ReplicationConfiguration) {
@@ -21,6 +23,8 @@ struct DesiredPlacement {
 
     /// Hands off every slice from now on.
     mutating func stop() { isStopping = true }
+
+    var isHandingOff: Bool { isStopping || isQuarantined }
 
     /// Whether the ring gives each slice more than one node.
     var wantsReplicas: Bool { (desired?.ownerCount ?? 1) > 1 }
@@ -61,15 +65,15 @@ struct DesiredPlacement {
     /// while the log does not know all desired ones.
     func owners(of slice: Int, _ own: NodeSlot, inSync: SlotSet, _ peers: PeerDirectory) -> SlotList {
         // A stopping node hands the slice to an in-sync replica, if there is one.
-        if isStopping, let nextPrimary = inSync.first(where: { $0 != own && peers[slot: $0].canResync }) {
+        if isHandingOff, let nextPrimary = inSync.first(where: { $0 != own && peers[slot: $0].canResync }) {
             return SlotList(first: nextPrimary, inSync.removing(own))
         }
         guard let desired else { return SlotList(first: own, inSync) }
-        let mayGo = !isOwner(slice)
+        let mayGo = isQuarantined || !isOwner(slice)
         var owners = SlotList()
         for place in (slice * desired.ownerCount)..<((slice + 1) * desired.ownerCount) {
             let peer = desired.owners[place]
-            if peer == .none { continue }
+            if peer == .none || (isQuarantined && peer == desired.own) { continue }
             if peer == desired.own {
                 owners.append(own)
             } else if let slot = peers.slot(of: peer) {
@@ -79,7 +83,7 @@ struct DesiredPlacement {
             }
         }
         let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canResync }
-        if !isTaken, mayGo, isStopping, let substitute = substitute(for: slice, peers) {
+        if !isTaken, mayGo, isHandingOff, let substitute = substitute(for: slice, peers) {
             return SlotList(first: substitute, SlotSet())
         }
         return owners.isEmpty ? SlotList(first: own, inSync) : owners

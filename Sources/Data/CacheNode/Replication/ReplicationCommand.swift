@@ -13,6 +13,7 @@ package enum ReplicationCommand: Sendable {
         var isReachable: Bool
         var isStopping: Bool
         var readsReplicas: Bool
+        var isQuarantined: Bool
 
         package init(
             number: PeerNumber,
@@ -20,7 +21,8 @@ package enum ReplicationCommand: Sendable {
             slot: NodeSlot?,
             isReachable: Bool,
             isStopping: Bool,
-            readsReplicas: Bool
+            readsReplicas: Bool,
+            isQuarantined: Bool = false
         ) {
             self.number = number
             self.nodeGeneration = nodeGeneration
@@ -28,6 +30,7 @@ package enum ReplicationCommand: Sendable {
             self.isReachable = isReachable
             self.isStopping = isStopping
             self.readsReplicas = readsReplicas
+            self.isQuarantined = isQuarantined
         }
     }
 
@@ -50,6 +53,8 @@ package enum ReplicationCommand: Sendable {
     case leaseGained
     /// Hand off all slices.
     case stop
+    /// Whether this node is quarantined. It hands off all slices meanwhile.
+    case quarantine(Bool)
     /// Give up all slices for good, and reply with `checkpoint`.
     case checkpoint
     /// The node leaves its log, and has no role in any slice.
@@ -98,6 +103,7 @@ package struct ShardSummary: Equatable, Sendable {
     package var census = ShardPlane.Census()
     package var items = 0
     package var bytes = 0
+    package var disk = DiskEvidence()
 
     package init() {}
 }
@@ -108,6 +114,8 @@ package enum ReplicationSignal: Sendable {
     case proposes(ServingState.Proposal, slice: Int, logNumber: Int)
     /// A reply has waited too long for a replica on that member.
     case late(PeerNumber)
+    /// That member owes a response, and has been silent for a while.
+    case silent(PeerNumber)
     /// Something waits for the next renewal of the lease.
     case wantsLease
     case summary(ShardSummary)

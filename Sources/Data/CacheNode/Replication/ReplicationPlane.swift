@@ -31,6 +31,7 @@ package struct ReplicationPlane: ~Copyable {
     private var hasCheckpoint = false
     private var pacer: ResyncPacer
     private var latency = LatencyWatch()
+    private var diskWatch = DiskWatch()
     private var summary = ShardSummary()
     /// Nil without a disk tier, and after the checkpoint.
     private var diskWork: DiskWork?
@@ -86,6 +87,7 @@ package struct ReplicationPlane: ~Copyable {
                     isReachable: peer.isReachable,
                     isStopping: peer.isStopping,
                     readsReplicas: peer.readsReplicas,
+                    isQuarantined: peer.isQuarantined,
                     now: now
                 )
             }
@@ -107,6 +109,7 @@ package struct ReplicationPlane: ~Copyable {
         case .stop:
             isStopping = true
             shards.withEach { $0.stop() }
+        case .quarantine(let isOn): shards.withEach { $0.setQuarantined(isOn) }
         case .checkpoint:
             (hasCheckpoint, diskWork) = (true, nil)
             let origin = StoreCheckpoint.Origin(
@@ -278,6 +281,7 @@ package struct ReplicationPlane: ~Copyable {
         var (wantsLease, isQuiet, doClientsWait, pace) = (false, true, false, ClusterPace())
         var fresh = ShardSummary()
         fresh.tables = tableCount
+        if !hasCheckpoint { fresh.disk = diskWatch.sample(shards, now: now) }
         let (progress, areClientsSlow, ring) = (shards.replicaProgress, latency.areClientsSlow, ring)
         for index in 0..<shards.count {
             var pass = shards.step(index) { shard in

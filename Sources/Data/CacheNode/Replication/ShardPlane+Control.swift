@@ -16,6 +16,7 @@ extension ShardPlane {
         isReachable: Bool,
         isStopping: Bool = false,
         readsReplicas: Bool = false,
+        isQuarantined: Bool = false,
         now: Instant
     ) {
         // Of one that has ended it counts what it was.
@@ -26,7 +27,8 @@ extension ShardPlane {
             nodeGeneration,
             slot: slot,
             isReachable: isReachable,
-            isStopping: isStopping,
+            // Neither is given slices. But a quarantined node may not know of it yet, and still answer reads.
+            isStopping: isStopping || isQuarantined,
             now: now
         )
         if isChanged, isStopping { notePlannedStop(now: now) }

@@ -173,7 +173,7 @@ extension ShardPlane {
             appliedIndex: applied[slice].index,
             reachable: reachable,
             stopping: stopping,
-            comparing: placement.isStopping ? SlotList() : state.pointee.streams.comparingReplicas
+            comparing: placement.isHandingOff ? SlotList() : state.pointee.streams.comparingReplicas
         )
     }
 

@@ -269,6 +269,11 @@ package struct ShardPlane: ~Copyable {
         for local in 0..<slices.count { refreshReplica(local) }
     }
 
+    mutating func setQuarantined(_ isQuarantined: Bool) {
+        placement.isQuarantined = isQuarantined
+        schedule.markAllDue()
+    }
+
     // MARK: - Content
 
     @inline(__always)

@@ -557,7 +557,13 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         guard requests.timeoutCheckAt <= now else { return }
         for id in requests.identifiers {
-            if let request = requests[id] { check(id, request, &delegate, turn.now) }
+            guard let request = requests[id] else { continue }
+            if case .forwarded(let peer) = request.pointee.state,
+                silent.takeReport(of: peer, sentAt: request.pointee.sentAt, now: now), shards != nil
+            {
+                turn.signals.append(.silent(peer))
+            }
+            check(id, request, &delegate, turn.now)
         }
         requests.noteChecked(now: now)
     }

@@ -4,10 +4,12 @@ import ClusterCore
 struct SilentPeers {
     /// Longer than a busy worker's iteration. A false alarm costs a second read.
     static let silenceMilliseconds: UInt64 = 25
+    private static let reportMilliseconds: UInt64 = 100
 
     /// By peer number.
     private var heardAt: [Instant] = []
     private var silent: [PeerNumber] = []
+    private var nextReport = Instant(nanoseconds: 0)
 
     @inline(__always)
     func contains(_ peer: PeerNumber) -> Bool { !silent.isEmpty && silent.contains(peer) }
@@ -25,9 +27,20 @@ struct SilentPeers {
     /// Returns whether a member that has owed a response since `sentAt` is silent, and remembers that.
     mutating func check(_ peer: PeerNumber, sentAt: Instant, now: Instant) -> Bool {
         if contains(peer) { return true }
-        let heard = Int(peer.value) < heardAt.count ? heardAt[Int(peer.value)] : sentAt
-        guard now.milliseconds(since: max(heard, sentAt)) >= Self.silenceMilliseconds else { return false }
+        guard isSilent(peer, sentAt: sentAt, now: now) else { return false }
         silent.append(peer)
         return true
+    }
+
+    /// Returns whether such a member is silent, and the control plane is to hear of it now.
+    mutating func takeReport(of peer: PeerNumber, sentAt: Instant, now: Instant) -> Bool {
+        guard nextReport <= now, isSilent(peer, sentAt: sentAt, now: now) else { return false }
+        nextReport = now.advanced(byMilliseconds: Self.reportMilliseconds)
+        return true
+    }
+
+    private func isSilent(_ peer: PeerNumber, sentAt: Instant, now: Instant) -> Bool {
+        let heard = Int(peer.value) < heardAt.count ? heardAt[Int(peer.value)] : sentAt
+        return now.milliseconds(since: max(heard, sentAt)) >= Self.silenceMilliseconds
     }
 }

@@ -1,0 +1,43 @@
+/// Why a running node counts as sick.
+package struct SickEvidence: Hashable, Sendable, CustomStringConvertible {
+    package enum Cause: UInt8, Sendable, CaseIterable {
+        case pauses = 1
+        /// It runs, but packets to or from it are lost.
+        case lateAnswers
+        case largePackets
+        case failingDisk
+        case slowDisk
+    }
+
+    package var cause: Cause
+    /// Of the time for `pauses`, and of the probes for `lateAnswers`; otherwise 0.
+    package var percent: UInt8
+
+    package init(_ cause: Cause, percent: UInt8 = 0) {
+        self.cause = cause
+        self.percent = min(percent, 100)
+    }
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        guard let cause = Cause(rawValue: try reader.integer()) else { throw MalformedBytes() }
+        self.cause = cause
+        percent = try reader.integer()
+        guard percent <= 100 else { throw MalformedBytes() }
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        buffer.append(cause.rawValue)
+        buffer.append(percent)
+    }
+
+    /// Completes a sentence that begins with the node's name.
+    package var description: String {
+        switch cause {
+        case .pauses: "was paused \(percent)% of the time"
+        case .lateAnswers: "answers \(percent)% of probes late, probably because of packet loss"
+        case .largePackets: "loses large packets, probably because of a wrong MTU"
+        case .failingDisk: "has a failing disk"
+        case .slowDisk: "has a slow disk"
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import ClusterCore
+import PeerProtocol
+
+/// The members' recent health reports, this node's included, and what they agree on.
+struct HealthBoard: Sendable {
+    private struct Entry: Sendable {
+        var sender: NodeID
+        var report: HealthReport
+        var at: Instant
+    }
+
+    private static let repeatMilliseconds: UInt64 = 1000
+    private static let validMilliseconds: UInt64 = 2500
+    /// For how long a late answer makes its member a suspect, and how many are remembered.
+    private static let suspicionMilliseconds: UInt64 = 1000
+    private static let lateAnswersMax = 32
+
+    private var entries: [Entry] = []
+    private var lateAnswers: [(node: NodeID, at: Instant)] = []
+
+    var isEmpty: Bool { entries.isEmpty && lateAnswers.isEmpty }
+
+    /// A member was silent while it owed this node a response or an acknowledgement.
+    mutating func noteLate(_ node: NodeID, now: Instant) {
+        if lateAnswers.count == Self.lateAnswersMax { lateAnswers.removeFirst() }
+        lateAnswers.append((node, now))
+    }
+
+    mutating func note(_ report: HealthReport, from sender: NodeID, now: Instant) {
+        entries.removeAll { $0.sender == sender }
+        if report != HealthReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
+    }
+
+    /// Forgets what is outdated, and makes this node's report. Nil unless that is to be sent now.
+    mutating func report(
+        of own: NodeID,
+        findings: [HealthReport.Finding],
+        disk: DiskEvidence,
+        now: Instant
+    ) -> HealthReport? {
+        entries.removeAll { now.milliseconds(since: $0.at) >= Self.validMilliseconds }
+        lateAnswers.removeAll { now.milliseconds(since: $0.at) >= Self.suspicionMilliseconds }
+        var report = HealthReport()
+        report.suspect = Self.ranked(lateAnswers.map(\.node)).first
+        report.findings = findings
+        report.disk = disk
+        let last = entries.first { $0.sender == own }
+        let isNews =
+            findings.map(\.node) != (last?.report.findings ?? []).map(\.node)
+            || (report.suspect != nil && last?.report.suspect == nil)
+        let isDue = last.map { now.milliseconds(since: $0.at) >= Self.repeatMilliseconds } ?? true
+        guard isNews || (isDue && report != HealthReport()) else { return nil }
+        note(report, from: own, now: now)
+        return report
+    }
+
+    /// Each node once, the most frequent first.
+    private static func ranked(_ nodes: [NodeID]) -> [NodeID] {
+        var counts: [NodeID: Int] = [:]
+        for node in nodes { counts[node, default: 0] += 1 }
+        return counts.sorted { $0.value != $1.value ? $0.value > $1.value : $0.key < $1.key }.map(\.key)
+    }
+
+    /// The most suspected first.
+    var suspects: [NodeID] { Self.ranked(entries.compactMap(\.report.suspect)) }
+
+    /// Nil unless the node's disk is sick, or most of the other voters, and at least two, find the node sick.
+    func evidence(against node: NodeID, voters: [NodeID]) -> SickEvidence? {
+        if let disk = diskEvidence(against: node, voters) { return disk }
+        let found = findings(about: node, voters).compactMap(\.evidence)
+        return found.count >= max(2, Self.majority(of: voters, without: node)) ? found.first : nil
+    }
+
+    /// Whether a quarantined node's disk works, and the probes of most other voters pass.
+    func passes(_ node: NodeID, voters: [NodeID]) -> Bool {
+        let count = findings(about: node, voters).count { $0.evidence == nil }
+        return diskEvidence(against: node, voters) == nil && count >= Self.majority(of: voters, without: node)
+    }
+
+    private static func majority(of voters: [NodeID], without node: NodeID) -> Int {
+        voters.count(where: { $0 != node }) / 2 + 1
+    }
+
+    private func findings(about node: NodeID, _ voters: [NodeID]) -> [HealthReport.Finding] {
+        entries.compactMap { entry in
+            voters.contains(entry.sender) ? entry.report.findings.first(where: { $0.node == node }) : nil
+        }
+    }
+
+    private func diskEvidence(against node: NodeID, _ voters: [NodeID]) -> SickEvidence? {
+        guard let disk = entries.first(where: { $0.sender == node })?.report.disk, disk != DiskEvidence() else {
+            return nil
+        }
+        var others = entries.filter { $0.sender != node }.map(\.report.disk)
+        // Members with idle disks send nothing.
+        while others.count < voters.count - 1 { others.append(DiskEvidence()) }
+        return disk.verdict(among: others).map { SickEvidence($0 == .failing ? .failingDisk : .slowDisk) }
+    }
+}

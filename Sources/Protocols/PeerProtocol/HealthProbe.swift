@@ -1,0 +1,40 @@
+import ClusterCore
+
+/// A probe of a member's control thread, or its echo of the same size. From cluster version 4 on.
+package struct HealthProbe: Hashable, Sendable {
+    /// Fills at least one packet, also with jumbo frames.
+    package static let fullSizeBytes = 10_000
+
+    package var number: UInt64
+    package var isFullSize: Bool
+    package var isEcho: Bool
+    /// In an echo: the sum of the sender's pauses while it was being probed. It wraps around.
+    package var pausedMilliseconds: UInt32
+
+    package init(number: UInt64, isFullSize: Bool, isEcho: Bool = false, pausedMilliseconds: UInt32 = 0) {
+        self.number = number
+        self.isFullSize = isFullSize
+        self.isEcho = isEcho
+        self.pausedMilliseconds = pausedMilliseconds
+    }
+
+    init(_ fields: inout ByteReader, padding: inout ByteReader) throws(MalformedBytes) {
+        number = try fields.integer()
+        pausedMilliseconds = try fields.integer()
+        let flags = try fields.integer(UInt8.self)
+        guard flags < 4 else { throw MalformedBytes() }
+        isFullSize = flags & 1 != 0
+        isEcho = flags & 2 != 0
+        if isFullSize { _ = try padding.bytes(Self.fullSizeBytes) }
+    }
+
+    func appendFields(to buffer: inout ByteBuffer) {
+        buffer.appendInteger(number)
+        buffer.appendInteger(pausedMilliseconds)
+        buffer.append((isFullSize ? 1 as UInt8 : 0) | (isEcho ? 2 : 0))
+    }
+
+    func appendPadding(to buffer: inout ByteBuffer) {
+        if isFullSize { buffer.append([UInt8](repeating: 0, count: Self.fullSizeBytes)) }
+    }
+}

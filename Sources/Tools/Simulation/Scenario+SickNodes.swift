@@ -1,0 +1,50 @@
+import ClusterCore
+
+// Scenarios of nodes that run badly, and of faults that must quarantine nobody.
+
+extension Scenario {
+    /// The options of a small cluster whose log n1 leads.
+    static let sickCluster = "quarantine=true orderedIDs=true values=3000 pauses=60"
+
+    /// Steps after which a sick node costs the others nothing.
+    static func quarantine(_ node: String, _ sickness: Sickness) -> String {
+        "sicken \(node) \(sickness); awaitQuarantine 10000 \(node); run 2500; expectLatency 1500 100"
+    }
+
+    private static func sick(_ name: String, nodes: Int, _ steps: String) -> Scenario {
+        do throws(ScheduleError) {
+            var scenario = try Schedule("nodes=\(nodes) \(sickCluster); \(steps)").scenario
+            scenario.name = name
+            return scenario
+        } catch {
+            preconditionFailure("'\(name)' is no schedule: \(error)")
+        }
+    }
+
+    static let ofSickNodes = [
+        sick("a node loses large packets", nodes: 3, quarantine("n3", .largePackets)),
+        sick("a leader stutters", nodes: 5, quarantine("n1", .stutter)),
+        sick(
+            "a crash lifts a quarantine",
+            nodes: 4,
+            quarantine("n4", .packetLoss) + "; crash n2; awaitQuarantine 3000"
+        ),
+    ]
+
+    /// One schedule in five without disks looks for sick nodes through all its faults. Half of those end with one, and
+    /// perhaps with a further fault during its quarantine.
+    mutating func drawSickNode(seed: UInt64, members: [Int]) {
+        var random = Xoshiro256(seed: seed ^ 0x7369_636b)
+        guard Int.random(in: 0..<5, using: &random) == 0, load.disk == nil else { return }
+        load.hasQuarantine = true
+        guard Bool.random(using: &random), let victim = members.randomElement(using: &random),
+            let other = members.randomElement(using: &random),
+            let sickness = Sickness.allCases.randomElement(using: &random)
+        else { return }
+        let further: [[Step]] = [[], [.crash(other)], [.restart(other)], [.flushAll]]
+        steps += MachineFaults.calm
+        steps += [.sicken(victim, sickness), .run(UInt64.random(in: 2000...9000, using: &random))]
+        steps += further.randomElement(using: &random) ?? []
+        steps.append(.run(UInt64.random(in: 100...4000, using: &random)))
+    }
+}

@@ -1,0 +1,122 @@
+import ClusterCore
+import PeerProtocol
+import SliceTable
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct QuarantineTests {
+    private typealias Delay = (paused: UInt64, network: UInt64)
+
+    private let nodes = (1...5).map { NodeID(high: 0, low: UInt64($0)) }
+    private let evidence = SickEvidence(.pauses, percent: 88)
+
+    private func time(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
+
+    /// Probes for six seconds. `delay` gets the number of the probe.
+    private func history(sharesPauses: Bool = false, _ delay: (UInt64) -> Delay) -> ProbeHistory {
+        var history = ProbeHistory()
+        var (now, number, paused): (UInt64, UInt64, UInt32) = (0, 0, 0)
+        while now < 6000, var echo = history.probe(number, needsFullSize: false, now: time(now)) {
+            now += delay(number).paused + delay(number).network
+            paused += UInt32(delay(number).paused)
+            echo.pausedMilliseconds = paused
+            history.receive(echo, ownPausedMilliseconds: sharesPauses ? paused : 0, isResyncing: false, now: time(now))
+            (now, number) = (now + 10, number + 1)
+        }
+        return history
+    }
+
+    private func cause(_ suspect: ProbeHistory, beside other: ProbeHistory? = nil) -> SickEvidence.Cause? {
+        suspect.evidence(beside: [other ?? history { _ in (0, 0) }], now: time(6400))?.cause
+    }
+
+    private func stutter(_ number: UInt64) -> Delay { (number % 5 == 4 ? 400 : 0, 0) }
+    private func loss(_ number: UInt64) -> Delay { (0, number % 20 == 9 ? 100 : 0) }
+
+    @Test func `stutter and packet loss are evidence, unless others have them too`() {
+        #expect(cause(history(stutter)) == .pauses)
+        #expect(cause(history(loss)) == .lateAnswers)
+        #expect(cause(history(stutter), beside: history(stutter)) == nil)
+        #expect(cause(history(loss), beside: history(loss)) == nil)
+        #expect(cause(history(sharesPauses: true, stutter)) == nil)
+    }
+
+    @Test func `distance, busy cores and a few pauses are no evidence`() {
+        #expect(cause(history { (0, 60 + $0 % 30) }) == nil)
+        #expect(cause(history { ($0 % 3 == 0 ? 35 : 0, 0) }) == nil)
+        #expect(cause(history { ($0 % 10 == 9 ? 1000 : 0, 0) }) == nil)
+        #expect(cause(history { ($0 == 90 ? 4000 : $0 % 20 == 9 ? 50 : 0, 0) }) == nil)
+    }
+
+    @Test func `large packets count as lost only if a second connection stalls too`() {
+        var history = ProbeHistory()
+        _ = history.probe(1, needsFullSize: false, now: time(0))
+        #expect(cause(history) == nil)
+        history.noteConnectionChange(now: time(3000))
+        #expect(cause(history) == nil)
+        let probe = history.probe(2, needsFullSize: false, now: time(3100))
+        #expect(probe?.isFullSize == true)
+        #expect(cause(history) == .largePackets)
+    }
+
+    @Test func `most other voters must agree, and their findings expire`() {
+        var (board, report) = (HealthBoard(), HealthReport())
+        report.findings = [.init(node: nodes[0], evidence: evidence)]
+        for sender in nodes[2...3] { board.note(report, from: sender, now: time(0)) }
+        #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
+        #expect(board.evidence(against: nodes[0], voters: Array(nodes[...2])) == nil)
+        board.note(report, from: nodes[4], now: time(0))
+        #expect(board.evidence(against: nodes[0], voters: nodes) == evidence)
+        _ = board.report(of: nodes[1], findings: [], disk: DiskEvidence(), now: time(2500))
+        #expect(board.isEmpty)
+    }
+
+    @Test func `a failing disk counts beside idle ones`() {
+        var (board, report) = (HealthBoard(), HealthReport())
+        report.disk.isFailing = true
+        board.note(report, from: nodes[0], now: time(0))
+        #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
+    }
+
+    @Test func `the probation doubles with each relapse`() {
+        var (judge, now) = (QuarantineJudge(), UInt64(0))
+        var seconds: [UInt64] = []
+        while seconds.count < 3,
+            case .record(let begun)? = judge.judge(nodes[0], evidence, hasObstacle: false, now: time(now))
+        {
+            judge.follow(begun, now: time(now))
+            for second: UInt64 in 0...100 {
+                now += 1000
+                let action = judge.review(.init(), passes: true, canServe: true, hasObstacle: false, now: time(now))
+                guard case .record(let lifted)? = action else { continue }
+                judge.follow(lifted, now: time(now))
+                seconds.append(second)
+            }
+        }
+        #expect(seconds == [10, 20, 40])
+    }
+
+    @Test(arguments: [false, true])
+    func `a last copy is abandoned only if it cannot serve for ten seconds`(_ canServe: Bool) {
+        var (judge, slices) = (QuarantineJudge(), QuarantinedSlices())
+        slices.lastCopies = 3
+        judge.follow(Quarantine(node: nodes[0], evidence: evidence), now: time(0))
+        let actions = [0, 9999, 10_000].map { (now: UInt64) in
+            judge.review(slices, passes: false, canServe: canServe, hasObstacle: false, now: time(now))
+        }
+        #expect(actions == [nil, nil, canServe ? nil : .fence(abandonsLastCopies: true)])
+    }
+
+    @Test func `the table quarantines one node at a time, and a snapshot keeps it`() throws {
+        var (table, changed) = (SliceTable(sliceCount: 4), [Int]())
+        table.adopt(ClusterProfile(version: .fourth, id: 1, settings: ClusterSettings(replicas: 1, partition: .safe)))
+        for node in nodes {
+            table.apply(.quarantine(Quarantine(node: node, evidence: evidence)), at: 1, changed: &changed)
+        }
+        var buffer = ByteBuffer()
+        table.encode(into: &buffer)
+        let restored = try buffer.array().withUnsafeBytes { try SliceTable(decoding: $0) }
+        #expect(restored.quarantinedNode == nodes[0])
+    }
+}
