@@ -107,7 +107,9 @@ import Testing
 
     @Test func `verbs that do not exist are malformed`() {
         var known = Set(RequestFrame.Verb.allCases.map(\.rawValue))
-        for role in [CacheAsideRole.mayWait, .hasWaited, .hasTimedOut, .refill, .refillInDoubt, .unmatched] {
+        for role in [
+            CacheAsideRole.mayWait, .hasWaited, .hasTimedOut, .refill, .refillInDoubt, .unmatched, .refillByAddress,
+        ] {
             let verbs: [RequestFrame.Verb] = role.isWrite ? [.set, .add] : [.get, .getAndTouch, .metaGet]
             known.formUnion(verbs.map { $0.rawValue | role.rawValue << 5 })
         }

@@ -15,7 +15,7 @@ import Testing
     ) -> String? {
         var rows = RowHistory()
         let version = rows.query(1)
-        rows.acknowledge(rows.commit(key), at: 20)
+        rows.acknowledge(rows.commit(key, at: 15), at: 20)
         let value = rows.begin(
             RowHistory.Refill(key: 1, version: version, missedAt: 10, overlap: overlap, isDedicated: isDedicated)
         )
@@ -41,6 +41,21 @@ import Testing
         #expect(failure(readAt: 40) != nil)
         overlap.count = 2
         #expect(failure(readAt: 40) == nil)
+    }
+
+    @Test func `a row that was loaded early is stale only for a hold-off, if it was stored within one`() {
+        func fails(storedBy: UInt64, readAt time: UInt64) -> Bool {
+            var rows = RowHistory()
+            let value = rows.beginUpdate(1, at: 10)
+            rows.acknowledge(rows.commit(1, at: 15), at: 20)
+            rows.noteStored(value, by: storedBy)
+            var promises = RowHistory.Promises(since: 0, windowNanoseconds: 1000, staleNanosecondsMax: 50)
+            (promises.holdOffNanoseconds, promises.holdOffSince) = (100, 0)
+            return rows.read(1, "\(value)", during: time...time, promises) != nil
+        }
+        #expect(!fails(storedBy: 30, readAt: 180))
+        #expect(fails(storedBy: 30, readAt: 181))
+        #expect(!fails(storedBy: 116, readAt: 900))
     }
 
     @Test func `nothing is promised after the window, or for a miss from before the setting`() {

@@ -196,6 +196,26 @@ package struct ReplicationRules: RuleSet {
     package var closesEndRefills = true
     /// Reads of a key no longer wait once that has been in vain.
     package var stopsFutileWaits = true
+    /// Reads of a prefix no longer wait if that has more often been in vain than not.
+    package var budgetsWaits = true
+    /// A reader that has waited keeps the bound of its arrival as its oldest one.
+    package var waitersKeepBounds = true
+    /// A miss that another connection's `set` has closed still stops the refill of its own connection.
+    package var checksTakenMisses = true
+    /// A refill lives for at most a second if a `set` was matched by address after its miss.
+    package var shortensRacedRefills = true
+    /// That happens to a key once in a window.
+    package var limitsRacesPerKey = true
+    /// The first misses of a connection that always looks twice do not shorten its later refills.
+    package var recognizesDoubleChecks = true
+    /// A value that is stored in a hold-off expires with it.
+    package var holdsOff = true
+    /// A touch does not extend such a value.
+    package var holdOffsResistTouches = true
+    /// A hold-off begins when a primary takes over.
+    package var holdsOffAfterTakeover = true
+    /// With a hold-off, a `set` without a miss lives for at most a second if it closely follows a refill.
+    package var shortensSetsAfterRefills = true
 
     package init() {}
 }

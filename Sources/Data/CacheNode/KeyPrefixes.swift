@@ -4,28 +4,32 @@ import ClusterCore
 struct KeyPrefixes {
     /// Longest first, with the one for all keys at the end.
     let names: [String]
-    /// For each name its length, then its bytes.
+    /// For each exception and then each name: its length, then its bytes.
     private let bytes: [UInt8]
+    private let exceptionCount: Int
 
-    init(_ prefixes: [String]) {
+    init(protectedBy settings: CacheAsideSettings) { self.init(settings.prefixes, except: settings.exceptions) }
+
+    init(_ prefixes: [String], except exceptions: [String] = []) {
         func pattern(_ name: String) -> [UInt8] { name == CacheAsideSettings.allKeys ? [] : Array(name.utf8) }
         names = prefixes.filter { $0.utf8.count <= StoredKey.bytesMax }.sorted { pattern($0).count > pattern($1).count }
-        bytes = names.map(pattern).flatMap { [UInt8($0.count)] + $0 }
+        exceptionCount = exceptions.count
+        bytes = (exceptions + names).map(pattern).flatMap { [UInt8($0.count)] + $0 }
     }
 
-    /// The index in `names` of the longest prefix that matches; nil if none does.
+    /// The index in `names` of the longest prefix that matches; nil if none does, or if an exception does.
     ///
     /// - Parameter stored: the key as nodes know it.
     func index(of stored: UnsafeRawBufferPointer) -> Int? {
         let key = StoredKey.shown(stored)
         return bytes.withUnsafeBufferPointer { bytes in
-            var (index, start) = (0, 0)
+            var (index, start) = (-exceptionCount, 0)
             while start < bytes.count {
                 let length = Int(bytes[start])
                 start &+= 1
                 var equal = 0
                 while equal < min(length, key.count), key[equal] == bytes[start &+ equal] { equal &+= 1 }
-                if equal == length { return index }
+                if equal == length { return index < 0 ? nil : index }
                 (index, start) = (index &+ 1, start &+ length)
             }
             return nil

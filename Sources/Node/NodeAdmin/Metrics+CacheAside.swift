@@ -81,5 +81,10 @@ extension Metrics.Page {
             "Open misses that were not refilled within cache-aside.window.",
             misses.expired
         )
+        counter(
+            "henge_cache_aside_skipped_waits_total",
+            "Reads that did not wait for a refill, because waits under their prefix have mostly timed out.",
+            misses.skippedWaits
+        )
     }
 }

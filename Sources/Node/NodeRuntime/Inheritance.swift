@@ -35,6 +35,7 @@ package struct Inheritance: Sendable {
     package var routes: KeptRoutes?
     package var connections = InheritedConnections()
     package var deletes = KeptDeletes.Contents()
+    package var misses: MissSummary?
 
     package init() {}
 }

@@ -133,6 +133,7 @@ package final class Node: Restartable {
             replication: ReplicationPort(waker: replicationLoop.waker),
             logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
         )
+        if let misses = inheritance.misses { shared.openMisses.inherit(misses) }
         let replicationParcel = Parcel(replicationLoop)
         let shardsLocked = Promise<Void>()
         let (arena, store) = (inheritance.arena, inheritance.store)

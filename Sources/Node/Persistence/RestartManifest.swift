@@ -16,7 +16,7 @@ package struct RestartManifest: Sendable {
     private enum Tag: UInt8 {
         case node = 1
         case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile, eventLoop
-        case keptDelete, droppedDelete, nodeID
+        case keptDelete, droppedDelete, nodeID, misses
     }
 
     /// The store's memory and its checkpoint.
@@ -49,6 +49,8 @@ package struct RestartManifest: Sendable {
     /// Epoll descriptors, which the next process closes after the clients' pause.
     package var eventLoops: [Int32] = []
     package var deletes = KeptDeletes.Contents()
+    /// Of a node.
+    package var misses: MissSummary?
     /// The restart tasks, as JSON.
     package var tasks: [UInt8] = []
     /// Of a gateway.
@@ -99,6 +101,7 @@ package struct RestartManifest: Sendable {
         for descriptor in eventLoops { field(.eventLoop, descriptor) }
         for delete in deletes.deletes { field(.keptDelete) { delete.append(to: &$0) } }
         if let droppedAt = deletes.droppedAt { field(.droppedDelete) { $0.appendInteger(droppedAt.nanoseconds) } }
+        if let misses { field(.misses) { misses.append(to: &$0) } }
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         for node in knownNodes.addresses { field(.nodes) { $0.appendShortText(node.description) } }
         for id in knownNodes.ids { field(.nodeID) { $0.append(id) } }
@@ -162,6 +165,7 @@ package struct RestartManifest: Sendable {
             case .seed: knownNodes.seeds.append(try field.text())
             case .keptDelete: deletes.deletes.append(try KeptDelete(&field))
             case .droppedDelete: deletes.droppedAt = Instant(nanoseconds: try field.integer())
+            case .misses: misses = try MissSummary(&field)
             case .tasks: tasks = Array(try field.block())
             case .flags:
                 flags = ([], try field.text())

@@ -161,6 +161,7 @@ package final class HotRestart: Sendable {
         manifest.flags = plan.reply.flags.map { (image.program.arguments, $0) }
         manifest.keep(process.shared.keptClients())
         manifest.deletes = process.shared.keptDeletes.contents
+        if process.shared.shards != nil { manifest.misses = process.shared.openMisses.summary }
         if let files, !files.finishSaving(milliseconds: Self.savingMillisecondsMax) {
             releaseClients(of: process, &manifest)
             files.finishSaving()

@@ -115,6 +115,7 @@ enum Server {
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
         inheritance.disk = disk
         if let manifest { inheritance.deletes = manifest.deletes }
+        inheritance.misses = manifest?.misses
         inheritance.connections = predecessor.connections(for: configuration, logger: logger)
         let restart = HotRestart(
             image: image,

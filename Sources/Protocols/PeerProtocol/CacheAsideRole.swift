@@ -18,6 +18,8 @@ public enum CacheAsideRole: UInt8, Sendable {
     case refillInDoubt = 5
     /// A `set` or `add` whose own miss the coordinator may have lost.
     case unmatched = 6
+    /// A `set` that follows a miss of another connection of its address, and so may be an update. From cluster version 4 on.
+    case refillByAddress = 7
 
     @inlinable
     public var isAfterWait: Bool { self == .hasWaited || self == .hasTimedOut }

@@ -14,6 +14,8 @@ final class ApplicationHost {
     private var random: Xoshiro256
     /// By key. Looked up only.
     private var overlaps: [Int: RowHistory.Overlap] = [:]
+    /// Keys of which a read has missed or failed. Looked up only.
+    private var missedKeys: Set<Int> = []
 
     init(
         _ world: World,
@@ -48,6 +50,11 @@ final class ApplicationHost {
         overlap.openCount += 1
         return overlap
     }
+
+    func noteMiss(_ key: Int) { missedKeys.insert(key) }
+
+    /// Whether a `set` of the key from here could be taken for a refill.
+    func mayHaveMiss(of key: Int) -> Bool { overlaps[key] != nil || missedKeys.contains(key) }
 
     func leave(_ key: Int) {
         overlaps[key]?.openCount -= 1

@@ -20,6 +20,7 @@ final class ApplicationThread {
         var connection: ApplicationConnection
         var life: Int
         var node: NodeID
+        var pattern: AsidePattern
     }
 
     private static let slowQueryMilliseconds: ClosedRange<UInt64> = 300...1500
@@ -47,7 +48,14 @@ final class ApplicationThread {
     // MARK: - Reads
 
     /// Reads the keys, queries the rows that are missing, and refills them.
-    func fetch(_ keys: [Int], then: @escaping () -> Void) {
+    func fetch(_ keys: [Int], _ pattern: AsidePattern = .queryAfterMiss, then: @escaping () -> Void) {
+        guard pattern == .loadFirst else { return lookUp(keys, pattern, loaded: [:], then: then) }
+        let loaded = Dictionary(uniqueKeysWithValues: keys.map { ($0, applications.rows.query($0)) })
+        afterQuery { [self] in lookUp(keys, pattern, loaded: loaded, then: then) }
+    }
+
+    /// - Parameter loaded: the versions of the rows that the thread has already, by key.
+    private func lookUp(_ keys: [Int], _ pattern: AsidePattern, loaded: [Int: Int], then: @escaping () -> Void) {
         let (connection, sentAt) = (host.connection(for: number), world.time)
         let (overlaps, life, node) = (keys.map(host.join), connection.life, host.machine.id)
         let end = { [host] in
@@ -60,18 +68,23 @@ final class ApplicationThread {
             let misses = zip(keys, overlaps).filter { missing.contains($0.0) }.map { key, overlap in
                 Miss(
                     key: key,
-                    version: applications.rows.query(key),
+                    version: loaded[key] ?? applications.rows.query(key),
                     sentAt: sentAt,
                     overlap: overlap,
                     connection: connection,
                     life: life,
-                    node: node
+                    node: node,
+                    pattern: pattern
                 )
             }
-            let range = varies(oneIn: 12) ? Self.slowQueryMilliseconds : habits.queryMilliseconds
-            let nanoseconds = (range.lowerBound * 1_000_000)...(range.upperBound * 1_000_000)
-            world.after(UInt64.random(in: nanoseconds, using: &random)) { [self] in refill(misses[...], then: end) }
+            afterQuery { [self] in refill(misses[...], then: end) }
         }
+    }
+
+    private func afterQuery(_ body: @escaping () -> Void) {
+        let range = varies(oneIn: 12) ? Self.slowQueryMilliseconds : habits.queryMilliseconds
+        let nanoseconds = (range.lowerBound * 1_000_000)...(range.upperBound * 1_000_000)
+        world.after(UInt64.random(in: nanoseconds, using: &random), body)
     }
 
     /// Calls `then` with the keys that missed; with none after an error.
@@ -84,8 +97,11 @@ final class ApplicationThread {
             switch answer {
             case .values(let found): values = names.map { name in found.first { $0.key == name }?.text }
             case .meta(_, let value): values = [value]
-            default: return then([])
+            default:
+                for key in keys { host.noteMiss(key) }
+                return then([])
             }
+            for (key, value) in zip(keys, values) where value == nil { host.noteMiss(key) }
             world.log("\(name) read \(names) since \(sentAt / 1_000_000): \(values.map { $0 ?? "miss" })")
             for (key, value) in zip(keys, values) { applications.judge(key, value, sentAt: sentAt) }
             then(zip(keys, values).filter { $0.1 == nil }.map(\.0))
@@ -118,7 +134,8 @@ final class ApplicationThread {
                 version: miss.version,
                 missedAt: miss.sentAt,
                 overlap: miss.overlap,
-                isDedicated: host.style == .dedicated
+                isDedicated: host.style == .dedicated,
+                isGuarded: miss.pattern == .queryAfterMiss
             )
         )
         let (key, data) = (RowHistory.name(miss.key), "\(value)")
@@ -151,7 +168,7 @@ final class ApplicationThread {
 
     /// Commits a change of the row, and deletes its key.
     func update(_ key: Int, then: @escaping () -> Void) {
-        let (ticket, text) = (applications.rows.commit(key), "delete \(RowHistory.name(key))")
+        let (ticket, text) = (applications.rows.commit(key, at: world.time), "delete \(RowHistory.name(key))")
         host.connection(for: number).send(text + "\r\n", expecting: .line) { [self] answer in
             world.log("\(name) \(text): \(answer.map { "\($0)" } ?? "no reply")")
             if case .line = answer { applications.rows.acknowledge(ticket, at: world.time) }
@@ -159,9 +176,26 @@ final class ApplicationThread {
         }
     }
 
+    /// Commits a change of the row, and stores it a little later, so that updaters overtake each other.
+    func updateBySet(_ key: Int, then: @escaping () -> Void) {
+        let ticket = applications.rows.commit(key, at: world.time)
+        let value = applications.rows.beginUpdate(key, at: world.time)
+        let (text, data) = ("set \(RowHistory.name(key)) 0 0", "\(value)")
+        afterQuery { [self] in
+            host.connection(for: number).send("\(text) \(data.utf8.count)\r\n\(data)\r\n", expecting: .line) {
+                [self] answer in
+                world.log("\(name) \(text) to \(value): \(answer.map { "\($0)" } ?? "no reply")")
+                guard case .line = answer else { return then() }
+                applications.rows.noteStored(value, by: world.time)
+                applications.rows.acknowledge(ticket, at: world.time, startsHoldOff: !host.mayHaveMiss(of: key))
+                then()
+            }
+        }
+    }
+
     /// Commits a change of all rows, and flushes the cache.
     func flush(then: @escaping () -> Void) {
-        let (ticket, write) = (applications.rows.commit(nil), world.history.beginFlush(at: world.time))
+        let (ticket, write) = (applications.rows.commit(nil, at: world.time), world.history.beginFlush(at: world.time))
         host.connection(for: number).send("flush_all\r\n", expecting: .line) { [self] answer in
             world.log("\(name) flush_all: \(answer.map { "\($0)" } ?? "no reply")")
             world.history.endFlush(write, isDone: answer?.line == "OK", at: world.time)

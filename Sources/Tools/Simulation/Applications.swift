@@ -26,6 +26,8 @@ final class Applications {
     private var random: Xoshiro256
     /// Since when all processes have had the setting; nil while they have not.
     private var onSince: UInt64?
+    /// The same for the hold-off, which needs a later cluster version.
+    private var holdOffSince: UInt64?
     /// See `RowHistory.Promises`.
     private var timeHeldUntil: UInt64 = 0
     private var isRunning = false
@@ -85,7 +87,7 @@ final class Applications {
     /// The world then reloads all machines.
     func switchSetting(on isOn: Bool) {
         self.isOn = isOn
-        if !isOn { onSince = nil }
+        if !isOn { (onSince, holdOffSince) = (nil, nil) }
     }
 
     private var coordinators: [Process] { world.runningMembers + world.gatewayMachines.compactMap(\.process) }
@@ -98,16 +100,21 @@ final class Applications {
             world.log("the cluster time stands still at \(process.node.name)")
             timeHeldUntil = world.time + Self.checkMilliseconds * 1_000_000
         }
-        if isOn, onSince == nil, !world.runningMembers.isEmpty,
-            coordinators.allSatisfy({ $0.workers.allSatisfy { $0.plane.topology.cacheAside.isOn } })
-        {
-            // The shards get it from the replication thread.
-            onSince = world.time + (world.options.load.lagMillisecondsMax + 10) * 1_000_000
-        }
+        onSince = onSince ?? adoptionTime { $0.isProtecting }
+        holdOffSince = holdOffSince ?? adoptionTime { $0.holdOffMilliseconds > 0 }
         if load.threads > 0, crowdCalmSince != world.monitor.calmSince, promisesFewQueries(since: world.time) {
             crowdCalmSince = world.monitor.calmSince
             startCrowd(of: Self.crowdCount) {}
         }
+    }
+
+    /// Nil unless all workers have such settings.
+    private func adoptionTime(_ isAdopted: (CacheAsideSettings) -> Bool) -> UInt64? {
+        guard isOn, !world.runningMembers.isEmpty,
+            coordinators.allSatisfy({ $0.workers.allSatisfy { isAdopted($0.plane.topology.cacheAside) } })
+        else { return nil }
+        // The shards get them from the replication thread.
+        return world.time + (world.options.load.lagMillisecondsMax + 10) * 1_000_000
     }
 
     // MARK: - Hosts and threads
@@ -147,14 +154,18 @@ final class Applications {
         world.after(UInt64.random(in: Self.pauseMilliseconds, using: &random) * 1_000_000) { [self] in
             guard isRunning, world.time < end else { return then() }
             let next = { [self] in run(thread, until: end, then: then) }
-            let hot = Int(world.time / 1_000_000 / Self.hotKeyMilliseconds) % Self.keyCount
-            let other = (hot + Int.random(in: 1..<Self.keyCount, using: &random)) % Self.keyCount
+            let turn = Int(world.time / 1_000_000 / Self.hotKeyMilliseconds)
+            let pattern = AsidePattern.turns[load.hasAllPatterns ? turn % AsidePattern.turns.count : 0]
+            let distance = Int.random(in: 1..<Self.keyCount, using: &random)
+            let hot = pattern.firstKey + turn % Self.keyCount
+            let other = pattern.firstKey + (turn + distance) % Self.keyCount
             switch Int.random(in: 0..<300, using: &random) {
             case 0 where load.flushes: thread.flush(then: next)
+            case 0..<40 where pattern == .updateBySet: thread.updateBySet(hot, then: next)
             case 0..<60: thread.update(hot, then: next)
-            case 60..<105: thread.fetch([hot, other], then: next)
-            case 105..<150: thread.fetch([other], then: next)
-            default: thread.fetch([hot], then: next)
+            case 60..<105: thread.fetch([hot, other], pattern, then: next)
+            case 105..<150: thread.fetch([other], pattern, then: next)
+            default: thread.fetch([hot], pattern, then: next)
             }
         }
     }
@@ -198,7 +209,9 @@ final class Applications {
             since: max(onSince ?? .max, world.oneClusterSince),
             windowNanoseconds: windowNanoseconds,
             staleNanosecondsMax: Self.staleMillisecondsMax * 1_000_000 + clockError,
-            timeHeldUntil: timeHeldUntil
+            timeHeldUntil: timeHeldUntil,
+            holdOffNanoseconds: load.holdOffMilliseconds * 1_000_000,
+            holdOffSince: max(holdOffSince ?? .max, world.oneClusterSince)
         )
         let staleReads = rows.staleReads
         if let failure = rows.read(key, value, during: sentAt...world.time, promises) { world.fail(failure) }

@@ -17,6 +17,8 @@ package struct AsideLoad: Hashable, Sendable {
 
     /// No other client's key has it.
     static let prefix = "db:"
+    /// That of the keys of crowds and races, so that timeouts of other keys do not keep their readers from waiting.
+    static let scriptedPrefix = prefix + "100"
 
     package var style = Style.mixed
     /// Threads of each host that run all the time. With 0, only steps run the pattern.
@@ -27,14 +29,18 @@ package struct AsideLoad: Hashable, Sendable {
     package var openMissesMax = OpenMisses.countMaxDefault
     /// Whether threads flush. A flush excuses misses of the other clients, so most runs have none.
     package var flushes = false
+    package var holdOffMilliseconds: UInt64 = 0
+    /// Whether threads use every `AsidePattern`, or only the first.
+    package var hasAllPatterns = false
 
     package init() {}
 
     var settings: CacheAsideSettings {
         CacheAsideSettings(
-            prefixes: [Self.prefix],
+            prefixes: [Self.prefix, Self.scriptedPrefix],
             waitMilliseconds: waitMilliseconds,
-            windowMilliseconds: windowMilliseconds
+            windowMilliseconds: windowMilliseconds,
+            holdOffMilliseconds: holdOffMilliseconds
         )
     }
 
@@ -47,6 +53,8 @@ package struct AsideLoad: Hashable, Sendable {
         if windowMilliseconds != usual.windowMilliseconds { options.append("asideWindow=\(windowMilliseconds)") }
         if openMissesMax != usual.openMissesMax { options.append("openMisses=\(openMissesMax)") }
         if flushes { options.append("asideFlushes=true") }
+        if holdOffMilliseconds > 0 { options.append("asideHoldOff=\(holdOffMilliseconds)") }
+        if hasAllPatterns { options.append("asidePatterns=true") }
         return options
     }
 
@@ -67,6 +75,8 @@ package struct AsideLoad: Hashable, Sendable {
         if Bool.random(using: &random) {
             (load.style, load.threads) = (Style.allCases.randomElement(using: &random) ?? .mixed, 2)
         }
+        load.holdOffMilliseconds = [0, 0, 1000, 2000].randomElement(using: &random) ?? 0
+        load.hasAllPatterns = load.holdOffMilliseconds > 0 || Bool.random(using: &random)
         return load
     }
 }

@@ -27,6 +27,21 @@ package enum AsideRace: String, CaseIterable, Sendable {
     /// A read need not wait: another request follows it, its own connection has the open miss, the refilling client
     /// has closed, or an earlier wait has timed out.
     case nextRequest, ownMiss, closedRefiller, neverRefilled
+    /// A reader that has loaded its row waits across a delete, and then takes over the refill.
+    case earlyWaiter
+    /// An updater's `set` takes a miss of its host: the reader's, or one that is never refilled while another host refills.
+    case takenMiss, takenIdleMiss
+    /// Values must last: those of a pool whose refills keep overlapping, and those of a client that looks twice.
+    case racingPool, doubleCheck
+    /// A row is loaded before a delete and its key is missed after it. Then it is touched, or the primary has crashed.
+    case earlyLoad, earlyLoadTouched, earlyLoadAtNewPrimary
+    /// A pool lends the reader's connection to an updater that sets the key.
+    case lentForSet
+    /// Many keys are read twice and never set. Reads of their prefix do not wait after this race.
+    case absentRows
+
+    /// Without one, nothing is promised in it.
+    var needsHoldOff: Bool { [.earlyLoad, .earlyLoadTouched, .earlyLoadAtNewPrimary, .lentForSet].contains(self) }
 }
 
 /// Runs one `AsideRace` on a new key. Each of its requests lets time pass until the reply.
@@ -117,6 +132,35 @@ struct AsideRaceScript {
             // Otherwise the first of these would take over the refill, and the second would wait for it.
             expectPrompt { read(on: second) }
             expectPrompt { read(on: other) }
+        case .earlyWaiter: waitAcrossUpdate()
+        case .takenMiss: refillLate { updateBySet(on: second) }
+        case .takenIdleMiss:
+            read(on: other)
+            let value = query(isDedicated: false)
+            miss(on: first)
+            updateBySet(on: second)
+            store(value, on: other)
+            readAfterExpiry()
+        case .racingPool:
+            expectLastingValue(rounds: 2) {
+                for _ in 0..<2 { miss(on: first) }
+                for _ in 0..<2 { store(query(), on: second) }
+            }
+        case .doubleCheck:
+            expectLastingValue(rounds: 3) {
+                update(on: other)
+                for _ in 0..<2 { read(on: first) }
+                store(query(), on: first)
+            }
+        case .earlyLoad, .earlyLoadTouched, .earlyLoadAtNewPrimary:
+            loadEarly(touches: race == .earlyLoadTouched, failsOver: race == .earlyLoadAtNewPrimary)
+        case .lentForSet:
+            read(on: first)
+            let value = query(isGuarded: false)
+            updateBySet(on: first)
+            store(value, on: second)
+            readAfterExpiry()
+        case .absentRows: readAbsentRows()
         }
         for connection in [first, second, other] { connection.close() }
     }
@@ -135,9 +179,60 @@ struct AsideRaceScript {
         body()
         store(value, by: verb, on: connection ?? first)
         read(on: other)
-        guard !isDedicated else { return }
-        world.run(milliseconds: 1500)
+        if !isDedicated { readAfterExpiry() }
+    }
+
+    private func readAfterExpiry() {
+        world.run(milliseconds: applications.load.holdOffMilliseconds + 1500)
         read(on: other)
+    }
+
+    private func waitAcrossUpdate() {
+        let values = (first: query(), second: query(isDedicated: false))
+        endWait {
+            update(on: other)
+            store(values.first, on: first)
+        }
+        store(values.second, on: second)
+        readAfterExpiry()
+    }
+
+    private func loadEarly(touches: Bool, failsOver: Bool) {
+        let value = query(isGuarded: false)
+        update(on: other)
+        if failsOver {
+            world.crash(1)
+            world.run(milliseconds: 1500)
+        }
+        read(on: first)
+        store(value, on: first)
+        if touches { _ = ask("touch \(name) 0\r\n", .line, on: other) }
+        readAfterExpiry()
+        guard failsOver else { return }
+        world.start(1)
+        world.settle(within: 60_000)
+    }
+
+    private func expectLastingValue(rounds: Int, refill: () -> Void) {
+        // The doubt after a start shortens refills too.
+        world.run(milliseconds: applications.load.windowMilliseconds)
+        for _ in 0..<rounds {
+            refill()
+            world.run(milliseconds: 1100)
+        }
+        if case .values(let values) = ask("get \(name)\r\n", .values, on: other), values.isEmpty {
+            world.fail("STAMPEDE: \(name) has expired after each of \(rounds) refills")
+        }
+    }
+
+    private func readAbsentRows() {
+        // More than the waits that a prefix can have earned.
+        for round in 0...40 {
+            let request = "get \(RowHistory.name(applications.newKey()))\r\n"
+            _ = ask(request, .values, on: first)
+            let readAgain = { _ = ask(request, .values, on: second) }
+            if round < 40 { readAgain() } else { expectPrompt(readAgain) }
+        }
     }
 
     private func updateBySet() {
@@ -145,9 +240,7 @@ struct AsideRaceScript {
         update(on: other)
         read(on: other)
         store(query(), on: other)
-        let ticket = applications.rows.commit(key)
-        store(query(), on: first)
-        applications.rows.acknowledge(ticket, at: world.time)
+        updateBySet(on: first)
         world.run(milliseconds: 1)
         read(on: other)
     }
@@ -197,7 +290,7 @@ struct AsideRaceScript {
             store(value, on: other)
             world.run(milliseconds: 1000)
         }
-        let ticket = applications.rows.commit(key)
+        let ticket = applications.rows.commit(key, at: world.time)
         var (answer, isDone): (Answer?, Bool) = (nil, false)
         first.send(bySet ? request("set", query()) : "delete \(name)\r\n", expecting: .line) {
             (answer, isDone) = ($0, true)
@@ -247,8 +340,11 @@ struct AsideRaceScript {
         applications.judge(key, values.first?.text, sentAt: sentAt)
     }
 
+    /// A read without the value, which never waits.
+    private func miss(on connection: ApplicationConnection) { _ = ask("mg \(name)\r\n", .meta, on: connection) }
+
     /// Returns the value to store.
-    private func query(isDedicated: Bool = true) -> Int {
+    private func query(isDedicated: Bool = true, isGuarded: Bool = true) -> Int {
         overlap.count += 1
         let version = applications.rows.query(key)
         return applications.rows.begin(
@@ -257,7 +353,8 @@ struct AsideRaceScript {
                 version: version,
                 missedAt: world.time,
                 overlap: overlap,
-                isDedicated: isDedicated
+                isDedicated: isDedicated,
+                isGuarded: isGuarded
             )
         )
     }
@@ -273,13 +370,19 @@ struct AsideRaceScript {
     }
 
     private func update(on connection: ApplicationConnection) {
-        let ticket = applications.rows.commit(key)
+        let ticket = applications.rows.commit(key, at: world.time)
         guard case .line = ask("delete \(name)\r\n", .line, on: connection) else { return }
         applications.rows.acknowledge(ticket, at: world.time)
     }
 
+    private func updateBySet(on connection: ApplicationConnection) {
+        let ticket = applications.rows.commit(key, at: world.time)
+        store(query(), on: connection)
+        applications.rows.acknowledge(ticket, at: world.time)
+    }
+
     private func flush() {
-        let (ticket, write) = (applications.rows.commit(nil), world.history.beginFlush(at: world.time))
+        let (ticket, write) = (applications.rows.commit(nil, at: world.time), world.history.beginFlush(at: world.time))
         let isDone = ask("flush_all\r\n", .line, on: other)?.line == "OK"
         world.history.endFlush(write, isDone: isDone, at: world.time)
         if isDone { applications.rows.acknowledge(ticket, at: world.time) }

@@ -143,6 +143,7 @@ final class Process {
     var keptDeletes: KeptDeletes?
     /// Nil until the first topology.
     var paths: SimulatedPaths?
+    var openMisses: OpenMisses?
     /// Nil for a node.
     var gateway: SimulatedGateway?
     /// Nil without the disk tier.

@@ -9,7 +9,9 @@ extension ReplicationControl {
         _ broken: Invariant,
         _ race: AsideRace
     ) {
-        let schedule = "nodes=3 replicas=1 clients=0 aside=mixed asideThreads=0; race \(race)"
+        // The pause outlasts the hold-off of the first takeovers.
+        let holdOff = race.needsHoldOff ? " asideHoldOff=2000; run 2000" : ""
+        let schedule = "nodes=3 replicas=1 clients=0 aside=mixed asideThreads=0\(holdOff); race \(race)"
         self.init(name, NodeRules(.without(rule)), breaks: broken, in: schedule)
     }
 
@@ -29,5 +31,15 @@ extension ReplicationControl {
         ReplicationControl("ownMissesSkipWaits", \.ownMissesSkipWaits, .noNeedlessWait, .ownMiss),
         ReplicationControl("closesEndRefills", \.closesEndRefills, .noNeedlessWait, .closedRefiller),
         ReplicationControl("stopsFutileWaits", \.stopsFutileWaits, .noNeedlessWait, .neverRefilled),
+        ReplicationControl("budgetsWaits", \.budgetsWaits, .noNeedlessWait, .absentRows),
+        ReplicationControl("waitersKeepBounds", \.waitersKeepBounds, .freshRows, .earlyWaiter),
+        ReplicationControl("checksTakenMisses", \.checksTakenMisses, .freshRows, .takenMiss),
+        ReplicationControl("shortensRacedRefills", \.shortensRacedRefills, .freshRows, .takenIdleMiss),
+        ReplicationControl("limitsRacesPerKey", \.limitsRacesPerKey, .noStampede, .racingPool),
+        ReplicationControl("recognizesDoubleChecks", \.recognizesDoubleChecks, .noStampede, .doubleCheck),
+        ReplicationControl("holdsOff", \.holdsOff, .freshRows, .earlyLoad),
+        ReplicationControl("holdOffsResistTouches", \.holdOffsResistTouches, .freshRows, .earlyLoadTouched),
+        ReplicationControl("holdsOffAfterTakeover", \.holdsOffAfterTakeover, .freshRows, .earlyLoadAtNewPrimary),
+        ReplicationControl("shortensSetsAfterRefills", \.shortensSetsAfterRefills, .freshRows, .lentForSet),
     ]
 }

@@ -28,6 +28,8 @@ struct RowHistory {
         var missedAt: UInt64
         var overlap: Overlap
         var isDedicated: Bool
+        /// Whether a promise holds for it without a hold-off.
+        var isGuarded = true
         /// When it was answered or first read.
         var storedBy = UInt64.max
     }
@@ -42,9 +44,12 @@ struct RowHistory {
         var staleNanosecondsMax: UInt64
         /// Until then the cluster time has stood still for a correction, and nothing has expired.
         var timeHeldUntil: UInt64 = 0
+        var holdOffNanoseconds: UInt64 = 0
+        /// Earlier updates start no hold-off.
+        var holdOffSince = UInt64.max
     }
 
-    /// A delete or flush that is under way or acknowledged.
+    /// An update that is under way or acknowledged.
     struct Ticket {
         fileprivate var key: Int?
         fileprivate var index: Int
@@ -52,7 +57,9 @@ struct RowHistory {
 
     private struct Invalidation {
         var version: Int
+        var committed: UInt64
         var acknowledged = UInt64.max
+        var startsHoldOff = false
     }
 
     private(set) var reads = 0
@@ -66,13 +73,15 @@ struct RowHistory {
     static func name(_ key: Int) -> String { AsideLoad.prefix + String(key) }
 
     /// Changes a row, or all rows if `key` is nil. The caller then invalidates it.
-    mutating func commit(_ key: Int?) -> Ticket {
+    mutating func commit(_ key: Int?, at time: UInt64) -> Ticket {
         commits += 1
-        invalidations[key, default: []].append(Invalidation(version: commits))
+        invalidations[key, default: []].append(Invalidation(version: commits, committed: time))
         return Ticket(key: key, index: invalidations[key, default: []].count - 1)
     }
 
-    mutating func acknowledge(_ ticket: Ticket, at time: UInt64) {
+    /// - Parameter startsHoldOff: false for a `set` that a node may have taken for a refill.
+    mutating func acknowledge(_ ticket: Ticket, at time: UInt64, startsHoldOff: Bool = true) {
+        invalidations[ticket.key]?[ticket.index].startsHoldOff = startsHoldOff
         invalidations[ticket.key]?[ticket.index].acknowledged = time
     }
 
@@ -86,6 +95,14 @@ struct RowHistory {
     mutating func begin(_ refill: Refill) -> Int {
         refills.append(refill)
         return refills.count - 1
+    }
+
+    /// The same for an updater that stores the row which it has just committed.
+    mutating func beginUpdate(_ key: Int, at time: UInt64) -> Int {
+        let overlap = Overlap(began: time)
+        return begin(
+            Refill(key: key, version: commits, missedAt: time, overlap: overlap, isDedicated: false, isGuarded: false)
+        )
     }
 
     mutating func noteStored(_ number: Int, by time: UInt64) {
@@ -104,16 +121,32 @@ struct RowHistory {
         let refill = refills[number]
         guard let invalidatedAt = invalidation(of: refill, before: span.lowerBound) else { return nil }
         staleReads += 1
+        let expiredBy = max(refill.storedBy, promises.timeHeldUntil) + promises.staleNanosecondsMax
+        if span.lowerBound > expiredBy + promises.holdOffNanoseconds, isHeld(refill, before: span.lowerBound, promises)
+        {
+            return
+                "STALE ROW AFTER A HOLD-OFF: \(Self.name(key)) read at \(History.milliseconds(span.lowerBound)) ms is"
+                + " value \(number), stored by \(History.milliseconds(refill.storedBy))"
+        }
         let overlap = refill.overlap
-        guard overlap.began >= promises.since, !overlap.hasLateRefill,
+        guard refill.isGuarded, overlap.began >= promises.since, !overlap.hasLateRefill,
             refill.storedBy - refill.missedAt <= promises.windowNanoseconds
         else { return nil }
         let isExact = refill.isDedicated && (overlap.count == 1 || !overlap.hasMoved)
-        let expiredBy = max(refill.storedBy, promises.timeHeldUntil) + promises.staleNanosecondsMax
         guard isExact || span.lowerBound > expiredBy else { return nil }
         let times = [span.lowerBound, refill.missedAt, invalidatedAt, refill.storedBy].map(History.milliseconds)
         return "\(isExact ? "STALE ROW" : "LASTING STALE ROW"): \(Self.name(key)) read at \(times[0]) ms is refill"
             + " \(number): missed at \(times[1]), invalidated by \(times[2]), stored by \(times[3])"
+    }
+
+    /// Whether the refill was stored before the hold-off of a later update was over, as the fastest clock measures it.
+    private func isHeld(_ refill: Refill, before time: UInt64, _ promises: Promises) -> Bool {
+        let reach = promises.holdOffNanoseconds / 10 * 9
+        for update in invalidations[refill.key, default: []] + invalidations[nil, default: []] {
+            guard update.version > refill.version, update.startsHoldOff, update.acknowledged < time else { continue }
+            if update.committed >= promises.holdOffSince, refill.storedBy <= update.committed + reach { return true }
+        }
+        return false
     }
 
     /// When a later commit of the refill's row was acknowledged as invalidated, if that was before `time`.

@@ -30,7 +30,7 @@ extension Scenario {
         return [
             """
             \(three) gateways=\(gateways) aside=mixed asideThreads=0 asideWindow=3000; run 1500; \
-            race \(pick(AsideRace.allCases)); referenceLoad 300
+            race \(pick(AsideRace.allCases.filter { !$0.needsHoldOff })); referenceLoad 300
             """,
             "\(three) values=600 disk=32 diskAfter=100; diskRace \(diskRace)",
             "\(three) gateways=\(gateways); outageRace \(pick(OutageRace.allCases))",

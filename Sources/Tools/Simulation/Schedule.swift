@@ -15,6 +15,7 @@ package struct Schedule: Sendable {
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
         case quarantine
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
+        case asideHoldOff, asidePatterns
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
     }
@@ -178,6 +179,8 @@ package struct Schedule: Sendable {
         case .asideThreads: aside.threads = try count(0...100)
         case .asideWait: aside.waitMilliseconds = try milliseconds(CacheAsideSettings.waitMillisecondsRange)
         case .asideWindow: aside.windowMilliseconds = try milliseconds(CacheAsideSettings.windowMillisecondsRange)
+        case .asideHoldOff: aside.holdOffMilliseconds = try milliseconds(CacheAsideSettings.holdOffMillisecondsRange)
+        case .asidePatterns: aside.hasAllPatterns = try flag()
         case .asideFlushes: aside.flushes = try flag()
         case .openMisses: aside.openMissesMax = try count(1...OpenMisses.countMaxDefault)
         case .disk: disk.regionCount = try count(8...1024)

@@ -106,6 +106,8 @@ extension World {
         observeEvictions(at: process, leftOutOf: hasEvicted ? kept : nil)
         let hasRunBefore = node.directory.memory.members != nil
         let openMisses = makeOpenMisses(mayHaveLostMissesAt: hasRunBefore ? node.instant(at: time) : nil)
+        if let misses = handoff?.misses { openMisses.inherit(misses) }
+        process.openMisses = openMisses
         process.keptDeletes = makeKeptDeletes(handoff?.deletes)
         for worker in 0..<options.workers {
             process.workers.append(

@@ -20,6 +20,7 @@ struct Handoff {
     var routes: KeptRoutes
     var clients: [KeptClient]
     var deletes: KeptDeletes.Contents?
+    var misses: MissSummary?
 }
 
 /// `life` tells whether the client is still on that connection.
@@ -105,7 +106,12 @@ extension World {
 
     func handOff(_ routes: KeptRoutes, _ process: Process) {
         log("\(process.node.name) is replaced")
-        let next = Handoff(routes: routes, clients: takeClients(of: process), deletes: process.keptDeletes?.contents)
+        let next = Handoff(
+            routes: routes,
+            clients: takeClients(of: process),
+            deletes: process.keptDeletes?.contents,
+            misses: process.openMisses?.summary
+        )
         end(process, isOrderly: true)
         process.node.handoff = next
         process.node.keptMemory = process.checkpoint

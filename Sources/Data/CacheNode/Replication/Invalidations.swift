@@ -15,6 +15,18 @@ struct Invalidations: ~Copyable {
         case unknown
     }
 
+    /// An event of a key that outdates no refill, but may shorten later values. The table keeps it like another key.
+    enum Mark: UInt64 {
+        /// A `set` was taken for a refill. It is recorded only with a hold-off.
+        case refill = 1
+        /// The same for one that was matched by address, also without a hold-off.
+        case setByAddress
+        /// A `set` that may have been an update has conflicted with another write. It starts a hold-off.
+        case race
+
+        fileprivate func applied(to hash: UInt64) -> UInt64 { KeyHash.mix(hash &+ rawValue) }
+    }
+
     private struct SliceRecord {
         /// Another node may have served the slice until then.
         var unknownUntil: UInt64 = 0
@@ -28,10 +40,14 @@ struct Invalidations: ~Copyable {
     private static let tagBits: UInt64 = 12
     /// The first word is the latest stamp that was replaced, and the others are entries.
     private static let bucketWords = 8
+    /// The flush of any further tenant counts for all of them.
+    private static let flushedTenantsMax = 1024
 
     private let words: UnsafeMutablePointer<UInt64>
     private let bucketMask: Int
     private var slices: SliceColumn<SliceRecord>
+    /// When each tenant last flushed any of the slices. Looked up only.
+    private var tenantFlushes: [UInt32: UInt64] = [:]
     private var lastStamp: UInt64 = 0
     /// No entry is later. It spares most refills the bucket's cache miss.
     private var latest: UInt64 = 0
@@ -58,6 +74,8 @@ struct Invalidations: ~Copyable {
 
     static func firstStamp(at milliseconds: UInt64) -> UInt64 { milliseconds &<< countBits }
 
+    static func milliseconds(of stamp: UInt64) -> UInt64 { stamp &>> countBits }
+
     // MARK: - Changes
 
     mutating func note(_ hash: UInt64, now: UInt64) {
@@ -73,6 +91,17 @@ struct Invalidations: ~Copyable {
         }
         bucket[0] = bucket[oldest] &>> Self.tagBits
         bucket[oldest] = latest &<< Self.tagBits | tag
+    }
+
+    mutating func note(_ mark: Mark, _ hash: UInt64, now: UInt64) { note(mark.applied(to: hash), now: now) }
+
+    mutating func noteFlush(_ local: Int, tenant: UInt32, now: UInt64) {
+        let flushedAt = stamp(now: now)
+        if tenantFlushes.count < Self.flushedTenantsMax || tenantFlushes[tenant] != nil {
+            tenantFlushes[tenant] = flushedAt
+        } else {
+            slices[local].flushedAt = flushedAt
+        }
     }
 
     /// All keys of the slice are invalidated.
@@ -98,16 +127,30 @@ struct Invalidations: ~Copyable {
     /// The same for a number that may not be a stamp of this table at all.
     func isFromService(_ stamp: UInt64, _ local: Int) -> Bool { stamp <= lastStamp && isKnown(since: stamp, local) }
 
-    func isInvalidated(_ hash: UInt64, _ local: Int, after stamp: UInt64) -> Answer {
-        if slices[local].flushedAt > stamp { return .yes }
+    func isInvalidated(_ hash: UInt64, _ local: Int, tenant: UInt32 = 0, after stamp: UInt64) -> Answer {
+        if lastFlush(local, tenant: tenant) > stamp { return .yes }
         guard latest > stamp else { return .no }
         let last = find(hash)
         return last.stamp <= stamp ? .no : last.isOfKey ? .yes : .unknown
     }
 
-    /// A stamp after which the key has not been invalidated.
-    func validSince(_ hash: UInt64, _ local: Int) -> UInt64 {
-        max(slices[local].flushedAt, slices[local].unknownUntil, latest == 0 ? 0 : find(hash).stamp)
+    /// A stamp after which this node has not invalidated the key; 0 if it never has.
+    func lastInvalidation(_ hash: UInt64, _ local: Int, tenant: UInt32) -> UInt64 {
+        max(lastFlush(local, tenant: tenant), latest == 0 ? 0 : find(hash).stamp)
+    }
+
+    /// The stamp of the slice's last `forget`; 0 if there was none.
+    func takeover(_ local: Int) -> UInt64 { slices[local].unknownUntil }
+
+    /// See `find`.
+    func last(_ mark: Mark, _ hash: UInt64) -> (stamp: UInt64, isOfKey: Bool) { find(mark.applied(to: hash)) }
+
+    func mayHave(_ mark: Mark, _ hash: UInt64, after stamp: UInt64) -> Bool {
+        latest > stamp && last(mark, hash).stamp > stamp
+    }
+
+    private func lastFlush(_ local: Int, tenant: UInt32) -> UInt64 {
+        max(slices[local].flushedAt, tenantFlushes.isEmpty ? 0 : tenantFlushes[tenant] ?? 0)
     }
 
     /// The key's entry, or else the latest one that its bucket has forgotten.

@@ -23,6 +23,8 @@ struct RefillGuard: ~Copyable {
         let offset: UInt64
         /// The store's, with a delayed flush counted in if it is due.
         let flushVersion: UInt64
+
+        var tenant: UInt32 { StoredKey.tenant(of: bytes) }
     }
 
     /// A node's table of invalidations takes a 64th of its memory, at most this. That is 9 s of 50,000 a second.
@@ -53,11 +55,12 @@ struct RefillGuard: ~Copyable {
     /// By prefix.
     var statistics: [String: CacheAsideCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
 
-    /// Returns whether the prefixes have changed. `forget` must follow for all slices then.
+    /// Returns whether the covered keys have changed. `forget` must follow for all slices then.
     mutating func adopt(_ settings: CacheAsideSettings) -> Bool {
-        guard exchange(&self.settings, with: settings).prefixes != settings.prefixes else { return false }
+        let old = exchange(&self.settings, with: settings)
+        guard old.prefixes != settings.prefixes || old.exceptions != settings.exceptions else { return false }
         let before = statistics
-        prefixes = KeyPrefixes(settings.prefixes)
+        prefixes = KeyPrefixes(protectedBy: settings)
         counts = prefixes.names.map { before[$0] ?? CacheAsideCounts() }
         return true
     }
@@ -67,8 +70,11 @@ struct RefillGuard: ~Copyable {
         invalidations.forget(local, flushVersion: flushVersion, now: now)
     }
 
-    mutating func noteFlush(_ local: Int, flushVersion: UInt64, now: UInt64) {
-        if rules.flushesOutdateRefills { invalidations.noteFlush(local, flushVersion: flushVersion, now: now) }
+    /// - Parameter tenant: nil for all.
+    mutating func noteFlush(_ local: Int, tenant: UInt32?, flushVersion: UInt64, now: UInt64) {
+        guard rules.flushesOutdateRefills else { return }
+        if let tenant { return invalidations.noteFlush(local, tenant: tenant, now: now) }
+        invalidations.noteFlush(local, flushVersion: flushVersion, now: now)
     }
 
     mutating func expire(now: UInt64) { notes.expire(now: now) }
@@ -78,6 +84,7 @@ struct RefillGuard: ~Copyable {
     /// The reply to a read that has found nothing; nil if the key has none of the prefixes.
     mutating func miss(_ key: Key, role: CacheAsideRole, origin: Origin, now: UInt64) -> ReplyHead? {
         guard let prefix = prefixes.index(of: key.bytes) else { return nil }
+        counts[prefix].matches += 1
         compareFlush(key, now: now)
         let stamp = invalidations.stamp(now: now)
         if role == .hasTimedOut {
@@ -86,13 +93,12 @@ struct RefillGuard: ~Copyable {
         }
         var decision = RefillNotes.Decision.miss
         if role == .mayWait || role == .hasWaited {
-            let tenant = StoredKey.tenant(of: key.bytes)
-            decision = notes.decide(key.hash, tenant: tenant, stamp: stamp, origin: origin, settings, now: now)
+            decision = notes.decide(key.hash, tenant: key.tenant, stamp: stamp, origin: origin, settings, now: now)
         }
         return ReplyHead(
             decision == .wait ? .refilling : .miss,
             bound: stamp &+ key.offset,
-            slack: stamp &- invalidations.validSince(key.hash, key.local),
+            slack: stamp &- max(lastInvalidation(key), invalidations.takeover(key.local)),
             isAwaited: decision == .refill
         )
     }
@@ -108,13 +114,15 @@ struct RefillGuard: ~Copyable {
 
     // MARK: - Writes
 
-    /// Records an operation that is about to be applied, and changes it if it is a refill that may be stale.
+    /// Records an operation that is about to be applied, and changes it if its value may be stale.
     ///
+    /// - Parameter itemExpiry: that of the key's item, if the operation is a touch.
     /// - Returns: false if it must not be applied.
     mutating func admit(
         _ operation: inout Operation,
         _ frame: RequestFrame,
         _ key: Key,
+        itemExpiry: UInt32,
         isClockAhead: Bool,
         _ turn: inout Turn
     ) -> Bool {
@@ -123,37 +131,84 @@ struct RefillGuard: ~Copyable {
             return !frame.cacheAside.isWrite || Self.stop(&operation, rules)
         }
         let now = turn.context.monotonicMilliseconds
-        // With an expiry in the past, it is a delete.
-        guard frame.cacheAside.isWrite, !operation.isExpired else {
-            if operation.isExpired || (frame.isCarriedOutOnce && frame.verb != .touch) {
-                invalidations.note(key.hash, now: now)
-            }
-            if frame.verb == .set || frame.verb == .add || frame.parameters.options.contains(.creates) {
-                notes.noteStored(key.hash, &turn)
-            }
-            return true
-        }
+        counts[prefix].matches += 1
         compareFlush(key, now: now)
+        // Found before the write is recorded, so that none shortens itself.
+        let holdOff = lastHoldOff(key, now: now)
+        // With an expiry in the past, it is a delete.
+        if frame.cacheAside.isWrite, !operation.isExpired {
+            guard admitRefill(&operation, frame, key, prefix: prefix, isClockAhead: isClockAhead, &turn) else {
+                return Self.stop(&operation, rules)
+            }
+        } else {
+            admitOther(&operation, frame, key, prefix: prefix, &turn)
+        }
+        guard let holdOff, !operation.isExpired else { return true }
+        if operation.storesWholeValue {
+            let limit = holdOff.expiry(isRefill: frame.cacheAside.isWrite && frame.bound != 0, turn.now)
+            if let limit, operation.expire(by: limit) { counts[prefix].heldSets += 1 }
+        } else if rules.holdOffsResistTouches, holdOff.mayHaveSet(expiry: itemExpiry, turn.now) {
+            operation.expire(by: itemExpiry)
+        }
+        return true
+    }
+
+    private mutating func admitOther(
+        _ operation: inout Operation,
+        _ frame: RequestFrame,
+        _ key: Key,
+        prefix: Int,
+        _ turn: inout Turn
+    ) {
+        let now = turn.context.monotonicMilliseconds
+        // The coordinator has turned it into a delete, because an update has taken its miss.
+        if frame.cacheAside == .refill, frame.bound == 0 { counts[prefix].staleSets += 1 }
+        if frame.mayBeRefill, !operation.isExpired { shortenAfterRefill(&operation, key, prefix: prefix, turn.context) }
+        if operation.isExpired || (frame.isCarriedOutOnce && frame.verb != .touch) {
+            invalidations.note(key.hash, now: now)
+        }
+        if frame.verb == .set || frame.verb == .add || frame.parameters.options.contains(.creates) {
+            notes.noteStored(key.hash, &turn)
+        }
+    }
+
+    /// Returns false if it is outdated.
+    private mutating func admitRefill(
+        _ operation: inout Operation,
+        _ frame: RequestFrame,
+        _ key: Key,
+        prefix: Int,
+        isClockAhead: Bool,
+        _ turn: inout Turn
+    ) -> Bool {
+        let now = turn.context.monotonicMilliseconds
         let isMatched = frame.cacheAside != .unmatched
         var answer = isMatched ? isInvalidated(key, since: frame.bound) : isInvalidatedInWindow(key, now: now)
+        var isShortened = false
+        if answer == .no, isMatched {
+            let isRaced = detectRace(frame, key, now: now)
+            isShortened = isRaced || mayBeSwapped(frame, key, now: now)
+        }
         // One second by this node's time would be more at a replica that takes over.
-        if answer == .no, isClockAhead, isMatched, mayBeSwapped(frame, key, now: now) { answer = .unknown }
-        guard answer == .no || !rules.dropsOutdatedRefills else {
+        if isShortened, isClockAhead { answer = .unknown }
+        let isAdmitted = answer == .no || !rules.dropsOutdatedRefills
+        defer { if frame.verb == .set { markSet(frame, key, isAdmitted: isAdmitted, now: now) } }
+        guard isAdmitted else {
             if answer == .yes, isMatched { counts[prefix].staleSets += 1 } else { counts[prefix].unverifiedSets += 1 }
             // This is no invalidation. If it were, overlapping refills would keep a hot key from ever being stored.
             if frame.bound != 0 { notes.noteStopped(key.hash, stamp: frame.bound &- key.offset, &turn) }
-            return Self.stop(&operation, rules)
+            return false
         }
         notes.noteStored(key.hash, &turn)
         if isMatched {
             counts[prefix].refills += 1
-            if mayBeSwapped(frame, key, now: now) {
-                counts[prefix].shortenedRefills += 1
-                let expiry = turn.now.unixSeconds + 1
-                operation.expiry = operation.expiry == 0 ? expiry : min(operation.expiry, expiry)
-            }
-        } else if frame.bound == 0 {
-            invalidations.note(key.hash, now: now)
+        } else {
+            shortenAfterRefill(&operation, key, prefix: prefix, turn.context)
+            if frame.bound == 0 { invalidations.note(key.hash, now: now) }
+        }
+        if isShortened {
+            counts[prefix].shortenedRefills += 1
+            operation.expire(by: turn.now.unixSeconds + 1)
         }
         return true
     }
@@ -163,6 +218,70 @@ struct RefillGuard: ~Copyable {
     static func stop(_ operation: inout Operation, _ rules: ReplicationRules) -> Bool {
         operation.isExpired = true
         return operation.kind == .set && rules.outdatedSetsDelete
+    }
+
+    // MARK: - Updates by `set`
+
+    /// Records a `set` that was taken for a refill, because it may have been an update.
+    private mutating func markSet(_ frame: RequestFrame, _ key: Key, isAdmitted: Bool, now: UInt64) {
+        if frame.cacheAside == .refillByAddress || (frame.cacheAside == .unmatched && frame.bound != 0) {
+            invalidations.note(.setByAddress, key.hash, now: now)
+        }
+        guard hasHoldOff else { return }
+        if frame.bound != 0 {
+            invalidations.note(.refill, key.hash, now: now)
+        } else if !isAdmitted {
+            invalidations.note(.race, key.hash, now: now)
+        }
+    }
+
+    /// Whether a `set` has come since the refill's miss, and one of the two may be an update.
+    ///
+    /// The concurrent refills of a pool look the same, and recur whenever a hot key expires. So a key has one race in a window.
+    private mutating func detectRace(_ frame: RequestFrame, _ key: Key, now: UInt64) -> Bool {
+        let missed = frame.bound &- key.offset
+        let rival: Invalidations.Mark = hasHoldOff && frame.cacheAside == .refillByAddress ? .refill : .setByAddress
+        guard rules.shortensRacedRefills, invalidations.mayHave(rival, key.hash, after: missed) else { return false }
+        let last = invalidations.last(.race, key.hash)
+        let since = Self.stamp(settings.windowMilliseconds + settings.holdOffMilliseconds, before: now)
+        if last.isOfKey, last.stamp > since, rules.limitsRacesPerKey { return missed < last.stamp }
+        invalidations.note(.race, key.hash, now: now)
+        return true
+    }
+
+    /// If an update was taken for a refill, the real refill follows without a miss.
+    private mutating func shortenAfterRefill(_ operation: inout Operation, _ key: Key, prefix: Int, _ context: Context)
+    {
+        guard hasHoldOff, rules.shortensSetsAfterRefills else { return }
+        let since = Self.stamp(settings.holdOffMilliseconds, before: context.monotonicMilliseconds)
+        if invalidations.mayHave(.refill, key.hash, after: since), operation.expire(by: context.now.unixSeconds + 1) {
+            counts[prefix].heldSets += 1
+        }
+    }
+
+    // MARK: - A key's past
+
+    private var hasHoldOff: Bool { settings.holdOffMilliseconds > 0 && rules.holdsOff }
+
+    /// It may be over. Nil if the key has had none.
+    private func lastHoldOff(_ key: Key, now: UInt64) -> HoldOff? {
+        guard hasHoldOff else { return nil }
+        let known = max(lastInvalidation(key), invalidations.last(.race, key.hash).stamp)
+        let start = max(known, rules.holdsOffAfterTakeover ? invalidations.takeover(key.local) : 0)
+        guard start > 0 else { return nil }
+        return HoldOff(
+            milliseconds: settings.holdOffMilliseconds,
+            elapsedMilliseconds: now - min(now, Invalidations.milliseconds(of: start)),
+            isAssumed: start > known
+        )
+    }
+
+    private func lastInvalidation(_ key: Key) -> UInt64 {
+        invalidations.lastInvalidation(key.hash, key.local, tenant: key.tenant)
+    }
+
+    private static func stamp(_ milliseconds: UInt64, before now: UInt64) -> UInt64 {
+        Invalidations.firstStamp(at: now - min(now, milliseconds))
     }
 
     /// Whether the refill may belong to an older miss that is outdated: two threads of a pool can swap their connections.
@@ -178,13 +297,13 @@ struct RefillGuard: ~Copyable {
         guard invalidations.isFromService(stamp, key.local) else {
             return rules.refillsNeedSameService ? .unknown : .no
         }
-        return invalidations.isInvalidated(key.hash, key.local, after: stamp)
+        return invalidations.isInvalidated(key.hash, key.local, tenant: key.tenant, after: stamp)
     }
 
     private func isInvalidatedInWindow(_ key: Key, now: UInt64) -> Invalidations.Answer {
-        let stamp = Invalidations.firstStamp(at: now - min(now, settings.windowMilliseconds))
+        let stamp = Self.stamp(settings.windowMilliseconds, before: now)
         guard invalidations.isKnown(since: stamp, key.local) else { return .unknown }
-        return invalidations.isInvalidated(key.hash, key.local, after: stamp)
+        return invalidations.isInvalidated(key.hash, key.local, tenant: key.tenant, after: stamp)
     }
 
     private mutating func compareFlush(_ key: Key, now: UInt64) {

@@ -7,7 +7,7 @@ import SliceTable
 
 extension ShardPlane {
     package mutating func adopt(_ settings: CacheAsideSettings, _ context: Context) {
-        setCacheAside(isOn: settings.isOn)
+        setCacheAside(isOn: settings.isProtecting)
         guard withRefills({ $0.adopt(settings) }) == true else { return }
         for slice in slices { forgetInvalidations(of: slice, context) }
     }
@@ -43,8 +43,11 @@ extension ShardPlane {
     @inline(never)
     mutating func admit(_ operation: inout Operation, of frame: RequestFrame, _ turn: inout Turn) -> Bool {
         let key = refillKey(frame, hash: operation.hash, turn.now)
+        let expiry = operation.isTouch ? store.peek(hash: key.hash, key: frame.key, now: turn.now)?.expiry ?? 0 : 0
         // The coordinator may have the settings before this node, which then cannot verify a refill.
-        return withRefills { [isClockAhead] in $0.admit(&operation, frame, key, isClockAhead: isClockAhead, &turn) }
+        return withRefills { [isClockAhead] in
+            $0.admit(&operation, frame, key, itemExpiry: expiry, isClockAhead: isClockAhead, &turn)
+        }
             ?? RefillGuard.stop(&operation, configuration.rules)
     }
 

@@ -346,7 +346,7 @@ extension ShardPlane {
         withRecentWrites { $0.noteAll(local, now: time) }
         defer {
             let flushVersion = store.row(slice).pointee.flushVersion
-            withRefills { $0.noteFlush(local, flushVersion: flushVersion, now: time) }
+            withRefills { $0.noteFlush(local, tenant: tenant, flushVersion: flushVersion, now: time) }
         }
         if exptime == 0, tenant == nil { noteFlushRequest(at: turn.now.instant) }
         if exptime == 0, isFlushedEverywhere(slice) { return .done }

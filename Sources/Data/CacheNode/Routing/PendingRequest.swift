@@ -66,6 +66,8 @@ struct PendingRequest<Tag> {
     private(set) var sentAt = Instant(nanoseconds: 0)
     /// Of a refill, the bound of its miss. Of a read that waits for a refill, the bound that it has as a miss.
     private(set) var bound: UInt64
+    /// The bound of a read at its first wait for a refill; 0 before that.
+    private(set) var arrivalBound: UInt64 = 0
     /// How often a node said that it is not the primary, since the request last waited.
     private var attempts = 0
 
@@ -258,7 +260,10 @@ struct PendingRequest<Tag> {
     @inline(__always)
     mutating func validate(_ validation: Validation) { validation.write(toFrame: bytes) }
 
-    mutating func beginRefillWait(bound: UInt64) { (failoverSerial, self.bound) = (0, bound) }
+    mutating func beginRefillWait(bound: UInt64) {
+        (failoverSerial, self.bound) = (0, bound)
+        if arrivalBound == 0 { arrivalBound = bound }
+    }
 
     /// Prepares a read that has waited for a refill for its next attempt.
     mutating func endRefillWait(isTimeout: Bool, _ now: Instant) {

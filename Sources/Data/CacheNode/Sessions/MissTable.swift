@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// The open misses of one stripe of `OpenMisses`: a hash table of fixed size that drops its oldest entry when it is full.
+/// The open misses of one stripe of `OpenMisses`: a hash table of fixed size that drops a large tenant's oldest entry when full.
 ///
 /// The misses of one key from one client address form a *group*. A closed miss stays until its whole group has closed,
 /// because a thread of a pool may have closed it in another's place. For the same reason, a miss that expires before the rest
@@ -37,9 +37,20 @@ struct MissTable: ~Copyable {
         var newer: Link = 0
     }
 
+    /// The `connection` of entries whose clients have closed.
+    static let closedConnection = UInt32.max
+    private static let closedCountMax = 1024
+
     let capacity: Int
     /// Only the first `usedCount` have been touched.
     private let entries: UnsafeMutablePointer<Entry>
+    /// Each entry's tenant.
+    private let owners: UnsafeMutablePointer<TenantShares.Index>
+    private var shares = TenantShares()
+    /// `shares.victim` has no older entry than this; 0 if that is not known.
+    private var victimCursor: Link = 0
+    /// Connections that have closed recently, each at the place of its low bits.
+    private var closed: [UInt32] = []
     private var usedCount: Link = 0
     private var free: Link = 0
     /// Initialized with the first entry.
@@ -53,6 +64,9 @@ struct MissTable: ~Copyable {
     /// Misses from before this may be missing.
     private var lostAt: UInt64?
     private var droppedAt: UInt64?
+    /// The keys whose misses the previous process had, and when this one started.
+    private var inherited: (keys: Set<UInt32>, at: UInt64) = ([], 0)
+    private(set) var skippedWaitCount: UInt64 = 0
     private(set) var count = 0
     private(set) var droppedCount: UInt64 = 0
     private(set) var expiredCount: UInt64 = 0
@@ -62,6 +76,7 @@ struct MissTable: ~Copyable {
     init(capacity: Int) {
         self.capacity = capacity
         entries = .allocate(capacity: capacity)
+        owners = .allocate(capacity: capacity)
         bucketMask = 1 << (Int.bitWidth - (capacity - 1).leadingZeroBitCount) - 1
         buckets = .allocate(capacity: bucketMask + 1)
     }
@@ -69,10 +84,24 @@ struct MissTable: ~Copyable {
     deinit {
         buckets.deallocate()
         entries.deallocate()
+        owners.deallocate()
     }
 
-    /// Whether a miss from within the window may be missing.
-    var isInDoubt: Bool { if let lostAt { isInWindow(lostAt) } else { false } }
+    /// The high half depends only on the key, and is the same in every process.
+    static func group(hash: UInt64, client: UInt64) -> UInt64 { KeyHash.mix(hash) ^ (KeyHash.mix(client) &>> 32) }
+
+    private static func key(of group: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: group &>> 32) }
+
+    /// Whether a miss of the group from within the window may be missing.
+    mutating func isInDoubt(_ group: UInt64, tenant: UInt32) -> Bool {
+        if let lostAt, isInWindow(lostAt) { return true }
+        if isOverflowing {
+            let index = shares.index(of: tenant)
+            if let time = shares.droppedAt(index), isInWindow(time) { return true }
+        }
+        if !inherited.keys.isEmpty, !isInWindow(inherited.at) { inherited.keys = [] }
+        return inherited.keys.contains(Self.key(of: group))
+    }
 
     var isOverflowing: Bool { if let droppedAt { isInWindow(droppedAt) } else { false } }
 
@@ -89,7 +118,7 @@ struct MissTable: ~Copyable {
     }
 
     private mutating func expireOldest() {
-        let entry = self[oldest]
+        let (entry, tenant) = (self[oldest], owner(of: oldest))
         remove(oldest)
         guard entry.openCount > 0 else { return }
         expiredCount += UInt64(entry.openCount)
@@ -104,22 +133,73 @@ struct MissTable: ~Copyable {
         }
         guard hasLaterMiss else { return }
         if marker != 0 { remove(marker) }
-        insert(Entry(group: entry.group, bound: 0, newestAt: now, connection: 0, openCount: 0, spanMilliseconds: 0))
+        insertClosed(entry.group, connection: 0, bound: 0, owner: tenant)
     }
 
     /// Whether a refill of the group may come although none of its misses is open.
-    func hasMarker(_ group: UInt64) -> Bool {
+    func hasMarker(_ group: UInt64) -> Bool { marker(of: group) != 0 }
+
+    /// Whether another connection's `set` has closed a miss of this one. That leaves a marker in a group of its own.
+    func isTaken(_ group: UInt64, from connection: UInt32) -> Bool { hasMarker(group ^ UInt64(connection)) }
+
+    private func marker(of group: UInt64) -> Link {
         var link = count == 0 ? 0 : bucket(of: group).pointee
         while link != 0, self[link].group != group || self[link].connection != 0 { link = self[link].next }
-        return link != 0
+        return link
     }
 
     /// Misses that were answered before now may be missing.
     mutating func noteLoss() { lostAt = now }
 
-    /// - Parameter slack: see `ReplyHead.boundSlack`.
-    mutating func open(_ group: UInt64, connection: UInt32, bound: UInt64, slack: UInt64) {
+    mutating func countSkippedWait() { skippedWaitCount += 1 }
+
+    /// Its misses are merged with those of other closed connections when their keys are missed again.
+    mutating func noteClosed(_ connection: UInt32) {
+        if closed.isEmpty { closed = Array(repeating: 0, count: Self.closedCountMax) }
+        closed[Int(connection) % Self.closedCountMax] = connection
+    }
+
+    private func isClosed(_ connection: UInt32) -> Bool {
+        connection == Self.closedConnection
+            || (!closed.isEmpty && closed[Int(connection) % Self.closedCountMax] == connection)
+    }
+
+    // MARK: - Restarts
+
+    func summarize(into summary: inout MissSummary) {
+        let inheritedAt = inherited.keys.isEmpty ? 0 : inherited.at
+        summary.lostAt = max(max(summary.lostAt, inheritedAt), max(lostAt ?? 0, droppedAt ?? 0))
+        var link = oldest
+        while link != 0 {
+            summary.keys.append(Self.key(of: self[link].group))
+            link = self[link].newer
+        }
+    }
+
+    /// Narrows the doubt of a start to what the previous process has reported.
+    mutating func inherit(_ keys: [UInt32], lostAt time: UInt64) {
+        inherited = (Set(keys), now)
+        lostAt = time == 0 ? nil : min(time, now)
+    }
+
+    // MARK: - Misses
+
+    /// - Parameters:
+    ///   - slack: see `ReplyHead.boundSlack`.
+    ///   - arrivalBound: the bound that the read had before it waited, or 0. It is kept like a closed miss.
+    mutating func open(
+        _ group: UInt64,
+        connection: UInt32,
+        tenant: UInt32 = 0,
+        bound: UInt64,
+        slack: UInt64,
+        arrivalBound: UInt64 = 0
+    ) {
         if usedCount == 0 { buckets.initialize(repeating: 0, count: bucketMask + 1) }
+        let share = shares.index(of: tenant)
+        if arrivalBound != 0, bound &- arrivalBound > slack {
+            insertClosed(group, connection: connection, bound: arrivalBound, owner: share)
+        }
         var entry = Entry(
             group: group,
             bound: bound,
@@ -128,25 +208,41 @@ struct MissTable: ~Copyable {
             openCount: 1,
             spanMilliseconds: 0
         )
-        let spanMax = min(windowMilliseconds / 8, UInt64(UInt16.max))
-        var link = bucket(of: group).pointee
-        while link != 0, now - self[link].newestAt <= spanMax {
-            let earlier = self[link]
-            if earlier.group == group, earlier.connection == connection {
-                let span = now - earlier.newestAt + UInt64(earlier.spanMilliseconds)
-                guard earlier.openCount > 0, span <= spanMax, bound &- earlier.bound <= slack else { break }
-                (entry.openCount, entry.spanMilliseconds) = (min(earlier.openCount, .max - 1) + 1, UInt16(span))
-                remove(link)
+        var (next, lastClosed): (Link, Link) = (bucket(of: group).pointee, 0)
+        while next != 0, now - self[next].newestAt <= spanMillisecondsMax {
+            let (link, earlier) = (next, self[next])
+            next = earlier.next
+            guard earlier.group == group else { continue }
+            let isAlike = earlier.openCount > 0 && bound &- earlier.bound <= slack
+            if earlier.connection == connection {
+                if isAlike, let merged = merging(earlier, into: entry) {
+                    entry = merged
+                    remove(link)
+                }
                 break
             }
-            link = earlier.next
+            guard isAlike, isClosed(earlier.connection) else { continue }
+            if lastClosed != 0, let merged = merging(earlier, into: self[lastClosed]) {
+                self[lastClosed] = merged
+                remove(link)
+            } else {
+                self[link].connection = Self.closedConnection
+                lastClosed = link
+            }
         }
-        if count == capacity {
-            droppedCount += UInt64(self[oldest].openCount)
-            (lostAt, droppedAt) = (now, now)
-            remove(oldest)
-        }
-        insert(entry)
+        insert(entry, owner: share)
+    }
+
+    private var spanMillisecondsMax: UInt64 { min(windowMilliseconds / 8, UInt64(UInt16.max)) }
+
+    /// Nil if their misses are too far apart.
+    private func merging(_ earlier: Entry, into later: Entry) -> Entry? {
+        let span = later.newestAt - earlier.newestAt + UInt64(earlier.spanMilliseconds)
+        guard span <= spanMillisecondsMax else { return nil }
+        var merged = later
+        merged.openCount = UInt16(clamping: Int(earlier.openCount) + Int(later.openCount))
+        merged.spanMilliseconds = max(later.spanMilliseconds, UInt16(span))
+        return merged
     }
 
     /// The newest open miss of the connection, or else of its group. An older one may never be refilled, after an exception
@@ -168,7 +264,11 @@ struct MissTable: ~Copyable {
     }
 
     /// Closes the miss with that bound. If another refill has closed it meanwhile, the connection's newest one closes.
-    mutating func close(_ group: UInt64, connection: UInt32, bound: UInt64) {
+    ///
+    /// - Parameter mayBeUpdate: the miss counts as taken if it is another connection's.
+    mutating func close(_ group: UInt64, connection: UInt32, bound: UInt64, mayBeUpdate: Bool = false) {
+        let taken = marker(of: group ^ UInt64(connection))
+        if taken != 0 { remove(taken) }
         var (best, bestRank, openCount): (Link, Int, Int) = (0, 0, 0)
         forEach(in: group) { link, entry in
             guard entry.openCount > 0 else { return }
@@ -177,8 +277,12 @@ struct MissTable: ~Copyable {
             if rank > bestRank { (best, bestRank) = (link, rank) }
         }
         guard best != 0 else { return }
-        guard openCount > 1 else { return removeAll(in: group) }
-        self[best].openCount -= 1
+        let (reader, share) = (self[best].connection, owner(of: best))
+        if openCount > 1 { self[best].openCount -= 1 } else { removeAll(in: group) }
+        // Most refills of a pool leave such a marker, and these must not displace open misses.
+        if mayBeUpdate, reader != connection, count < capacity / 4, !isClosed(reader), !isTaken(group, from: reader) {
+            insertClosed(group ^ UInt64(reader), connection: 0, bound: 0, owner: share)
+        }
     }
 
     /// Bounds of one primary and epoch are ordered and close to each other. Of two others one is outdated, as 0 is.
@@ -211,11 +315,36 @@ struct MissTable: ~Copyable {
         }
     }
 
-    private mutating func insert(_ entry: Entry) {
+    private func owner(of link: Link) -> TenantShares.Index { owners[Int(link) &- 1] }
+
+    private mutating func dropOne() {
+        if shares.chooseVictim(capacity: capacity, now: now) || victimCursor == 0 { victimCursor = oldest }
+        while owner(of: victimCursor) != shares.victim { victimCursor = self[victimCursor].newer }
+        droppedCount += UInt64(self[victimCursor].openCount)
+        droppedAt = now
+        remove(victimCursor)
+    }
+
+    private mutating func insertClosed(_ group: UInt64, connection: UInt32, bound: UInt64, owner: TenantShares.Index) {
+        let entry = Entry(
+            group: group,
+            bound: bound,
+            newestAt: now,
+            connection: connection,
+            openCount: 0,
+            spanMilliseconds: 0
+        )
+        insert(entry, owner: owner)
+    }
+
+    private mutating func insert(_ entry: Entry, owner: TenantShares.Index) {
+        if count == capacity { dropOne() }
         if free == 0 { usedCount += 1 }
         let link = free == 0 ? usedCount : exchange(&free, with: self[free].next)
         let bucket = bucket(of: entry.group)
         (entries + (Int(link) - 1)).initialize(to: entry)
+        (owners + (Int(link) - 1)).initialize(to: owner)
+        shares.add(1, to: owner)
         (self[link].next, self[link].older) = (bucket.pointee, newest)
         if bucket.pointee != 0 { self[bucket.pointee].previous = link }
         if newest != 0 { self[newest].newer = link } else { oldest = link }
@@ -225,6 +354,8 @@ struct MissTable: ~Copyable {
 
     private mutating func remove(_ link: Link) {
         let entry = self[link]
+        shares.add(-1, to: owner(of: link))
+        if victimCursor == link { victimCursor = entry.newer }
         if entry.previous != 0 {
             self[entry.previous].next = entry.next
         } else {

@@ -14,6 +14,8 @@ package final class OpenMisses: @unchecked Sendable {
         package var expired: UInt64 = 0
         /// Whether it has dropped one within the last window.
         package var isOverflowing = false
+        /// Reads that missed at once, because the `WaitBudget` of their prefix was used up.
+        package var skippedWaits: UInt64 = 0
 
         package init() {}
     }
@@ -53,9 +55,34 @@ package final class OpenMisses: @unchecked Sendable {
                 (sums.count, sums.countMax) = (sums.count + table.count, sums.countMax + table.capacity)
                 (sums.dropped, sums.expired) = (sums.dropped + table.droppedCount, sums.expired + table.expiredCount)
                 sums.isOverflowing = sums.isOverflowing || table.isOverflowing
+                sums.skippedWaits += table.skippedWaitCount
             }
         }
         return sums
+    }
+
+    /// For the next process. The clients must be paused.
+    package var summary: MissSummary {
+        var summary = MissSummary()
+        for stripe in 0..<Self.stripeCount { withTable(stripe) { $0.summarize(into: &summary) } }
+        return summary
+    }
+
+    /// Takes the summary of the previous process, before any client is served.
+    package func inherit(_ summary: MissSummary) {
+        guard hasPredecessor else { return }
+        var keys = [[UInt32]](repeating: [], count: Self.stripeCount)
+        for key in summary.keys { keys[Self.stripe(of: UInt64(key) << 32)].append(key) }
+        for stripe in 0..<Self.stripeCount { withTable(stripe) { $0.inherit(keys[stripe], lostAt: summary.lostAt) } }
+    }
+
+    static func stripe(of group: UInt64) -> Int { Int(group &>> UInt64(64 - stripeBits)) }
+
+    /// - Parameter stripes: a bit for each in which the connection has had a miss.
+    func noteClosed(_ connection: UInt32, stripes: UInt16) {
+        for stripe in 0..<Self.stripeCount where (stripes >> stripe) & 1 != 0 {
+            withTable(stripe) { $0.noteClosed(connection) }
+        }
     }
 
     /// The process is still starting, and has recorded none of the misses that it has answered.
@@ -71,7 +98,7 @@ package final class OpenMisses: @unchecked Sendable {
         now: Instant,
         _ body: (inout MissTable) -> Result
     ) -> Result {
-        withTable(Int(group &>> UInt64(64 - Self.stripeBits)), windowMilliseconds: windowMilliseconds, now: now, body)
+        withTable(Self.stripe(of: group), windowMilliseconds: windowMilliseconds, now: now, body)
     }
 
     @inline(__always)
@@ -86,6 +113,11 @@ package final class OpenMisses: @unchecked Sendable {
         let table = table(stripe)
         table.pointee.advance(to: now.nanoseconds / 1_000_000, windowMilliseconds: windowMilliseconds)
         return body(&table.pointee)
+    }
+
+    /// The table's time stays as it is.
+    private func withTable(_ stripe: Int, _ body: (inout MissTable) -> Void) {
+        withTable(stripe, windowMilliseconds: nil, now: Instant(nanoseconds: 0), body)
     }
 
     private func table(_ stripe: Int) -> UnsafeMutablePointer<MissTable> {

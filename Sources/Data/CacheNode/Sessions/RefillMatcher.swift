@@ -13,6 +13,7 @@ struct RefillMatcher: ~Copyable {
     fileprivate struct Refill {
         let hash: UInt64
         let bound: UInt64
+        let role: CacheAsideRole
         /// The replies before this place leave first.
         let place: UInt64
     }
@@ -40,6 +41,11 @@ struct RefillMatcher: ~Copyable {
         fileprivate var held: [Refill] = []
         /// The hash of a key whose refill by `add` has just been refused.
         fileprivate var refusedHash: UInt64?
+        /// See `OpenMisses.noteClosed`.
+        fileprivate var stripes: UInt16 = 0
+        fileprivate var doubleChecks = DoubleCheckDetector()
+        /// The last read that a `WaitBudget` has kept from waiting, and when its wait would have ended.
+        fileprivate var skipped: (hash: UInt64, until: Instant)?
     }
 
     /// What the router has to do.
@@ -61,6 +67,11 @@ struct RefillMatcher: ~Copyable {
     private var allowsWaits = false
     private var windowMilliseconds: UInt64 = 0
     private var prefixes = KeyPrefixes([])
+    /// In the order of `prefixes`.
+    private var budgets: [WaitBudget] = []
+    private var waitMilliseconds: UInt64 = 0
+    /// Whether primaries know `refillByAddress`.
+    private var marksAddressMatches = false
     private var hasHadRoutes = false
     private var lastConnection: UInt64
     /// When `prepare` was last called, for the results that come in the same call.
@@ -87,9 +98,14 @@ struct RefillMatcher: ~Copyable {
     private mutating func follow(_ topology: Topology) {
         let settings = topology.cacheAside
         hasHadRoutes = hasHadRoutes || topology.primaries.contains { $0 != .none }
-        (isOn, windowMilliseconds) = (settings.isOn, settings.windowMilliseconds)
+        (isOn, windowMilliseconds) = (settings.isProtecting, settings.windowMilliseconds)
         allowsWaits = settings.waitMilliseconds > 0 && rules.readsAwaitRefills
-        prefixes = KeyPrefixes(settings.prefixes)
+        marksAddressMatches = topology.clusterVersion >= .fourth
+        let old = exchange(&prefixes, with: KeyPrefixes(protectedBy: settings))
+        if old.names != prefixes.names || waitMilliseconds != settings.waitMilliseconds {
+            budgets = Array(repeating: WaitBudget(), count: prefixes.names.count)
+        }
+        waitMilliseconds = settings.waitMilliseconds
     }
 
     var isDue: Bool { !actions.isEmpty }
@@ -101,7 +117,7 @@ struct RefillMatcher: ~Copyable {
     /// Gives a request its role. The prefix of a read's key matters only if it misses.
     ///
     /// - Parameters:
-    ///   - isLastInput: nothing follows it in the client's input.
+    ///   - isLastInput: nothing follows it in the client's input, except a binary no-op.
     ///   - isSuspect: see `AbandonmentWatch`.
     @inline(__always)
     mutating func prepare(
@@ -117,9 +133,9 @@ struct RefillMatcher: ~Copyable {
             // Django reads the key back after its `add`, and will not refill it again.
             let isReadBack = storage.pointee.refills.refusedHash.take() == entry.pointee.hash
             // If a multi-get waited, two clients could wait for each other.
-            let isSingle = entry.pointee.details.isFirst && entry.pointee.details.format.isLast
+            let isSingle = entry.pointee.details.isSingleRead
             if allowsWaits, isSingle, isLastInput || !rules.requestsEndWaits, !isReadBack,
-                !entry.pointee.details.format.quiet, !entry.pointee.frame.parameters.options.contains(.omitsValue),
+                !entry.pointee.frame.parameters.options.contains(.omitsValue),
                 !storage.pointee.state.isAdministrator
             {
                 entry.pointee.frame.cacheAside = .mayWait
@@ -140,24 +156,47 @@ struct RefillMatcher: ~Copyable {
         let sentAfter = storage.pointee.state.sentAfter
         let hasStalled = isSuspect && preparedAt.milliseconds(since: sentAfter) >= Self.longStallMilliseconds
         let (sentAt, doubts) = (hasStalled ? sentAfter.nanoseconds / 1_000_000 : .max, rules.doubtsAfterLostMisses)
+        let (tenant, isSet) = (storage.pointee.state.tenant, entry.pointee.frame.verb == .set)
+        let (mayBeUpdate, checksTaken) = (isSet && marksAddressMatches, isStore && rules.checksTakenMisses)
+        var isTaken = false
         let (role, match): (CacheAsideRole, MissTable.Match?) = misses.withTable(
             of: group,
             windowMilliseconds: windowMilliseconds,
             now: preparedAt
         ) { table in
             let match = table.match(group, connection: connection)
+            if match == nil, checksTaken, table.isTaken(group, from: connection) {
+                isTaken = true
+                if closesNow { table.close(group, connection: connection, bound: 0) }
+                return (.refill, nil)
+            }
+            let isInDoubt = table.isInDoubt(group, tenant: tenant)
             // Another connection's miss proves nothing if this one's own may be gone, and was older.
             if match?.isOwn != true, doubts {
                 if table.expiredAt > sentAt { return (.refill, nil) }
-                if table.isInDoubt || (match == nil && table.hasMarker(group)) { return (.unmatched, match) }
+                if isInDoubt || (match == nil && table.hasMarker(group)) { return (.unmatched, match) }
             }
             guard let match else { return (.none, nil) }
-            if closesNow { table.close(group, connection: connection, bound: match.bound) }
-            return (table.isInDoubt && doubts ? .refillInDoubt : .refill, match)
+            if closesNow { table.close(group, connection: connection, bound: match.bound, mayBeUpdate: mayBeUpdate) }
+            if mayBeUpdate, !match.isOwn { return (.refillByAddress, match) }
+            return (isInDoubt && doubts ? .refillInDoubt : .refill, match)
         }
         guard isStore, role != .none else { return }
         entry.pointee.frame.cacheAside = role
         (entry.pointee.frame.bound, entry.pointee.frame.oldestBound) = (match?.bound ?? 0, match?.oldestBound ?? 0)
+        // Either this `set` or the one that took its miss is an update. As a delete, it is right in both cases.
+        if isTaken, isSet { entry.pointee.frame.exptime = -1 }
+        if storage.pointee.refills.doubleChecks.noteRefill(hash, isOwn: match?.isOwn == true),
+            rules.recognizesDoubleChecks
+        {
+            entry.pointee.frame.oldestBound = entry.pointee.frame.bound
+        }
+        if let skipped = storage.pointee.refills.skipped, skipped.hash == hash {
+            storage.pointee.refills.skipped = nil
+            if preparedAt < skipped.until, let prefix = prefixes.index(of: entry.pointee.frame.key) {
+                budgets[prefix].earn()
+            }
+        }
         if let index = storage.pointee.refills.awaited.lastIndex(where: { $0.hash == hash }) {
             storage.pointee.refills.awaited.remove(at: index)
         }
@@ -171,8 +210,13 @@ struct RefillMatcher: ~Copyable {
         let frame = entry.pointee.frame
         if frame.cacheAside.isWrite {
             guard entry.pointee.details.format.isPlaced else { return }
-            let refill = Refill(hash: entry.pointee.hash, bound: frame.bound, place: storage.pointee.replies.nextPlace)
-            end(refill, role: frame.cacheAside, head.status, storage, preparedAt)
+            let refill = Refill(
+                hash: entry.pointee.hash,
+                bound: frame.bound,
+                role: frame.cacheAside,
+                place: storage.pointee.replies.nextPlace
+            )
+            end(refill, head.status, storage, preparedAt)
         } else if head.status != .hit, opensMiss(entry.pointee.details.format, frame.key, storage) {
             open(entry.pointee.hash, head, storage, preparedAt)
         }
@@ -187,6 +231,7 @@ struct RefillMatcher: ~Copyable {
         _ abandonment: AbandonmentWatch,
         _ now: Instant
     ) {
+        if request.pointee.cacheAside.isAfterWait { noteWait(of: request, isHit: head.status == .hit, now) }
         if head.status == .hit, now.milliseconds(since: request.pointee.since) < AbandonedWrite.overdueMilliseconds {
             return
         }
@@ -196,8 +241,7 @@ struct RefillMatcher: ~Copyable {
                 return
             }
             end(
-                Refill(hash: KeyHash.hash(request.pointee.key), bound: request.pointee.bound, place: place),
-                role: role,
+                Refill(hash: KeyHash.hash(request.pointee.key), bound: request.pointee.bound, role: role, place: place),
                 head.status,
                 storage,
                 now
@@ -206,7 +250,8 @@ struct RefillMatcher: ~Copyable {
             // Applications take a read that has timed out for a miss.
             head.status != .hit || abandonment.hasClientGivenUp(on: request, session, now)
         {
-            open(KeyHash.hash(request.pointee.key), head, storage, now)
+            let arrivalBound = rules.waitersKeepBounds ? request.pointee.arrivalBound : 0
+            open(KeyHash.hash(request.pointee.key), head, arrivalBound: arrivalBound, storage, now)
             if session.isGone { endRefills(of: storage) }
         }
     }
@@ -238,27 +283,43 @@ struct RefillMatcher: ~Copyable {
             && storage.pointee.state.rights.contains(.read)
     }
 
-    private mutating func open(_ hash: UInt64, _ head: ReplyHead, _ storage: Storage, _ now: Instant) {
+    private mutating func open(
+        _ hash: UInt64,
+        _ head: ReplyHead,
+        arrivalBound: UInt64 = 0,
+        _ storage: Storage,
+        _ now: Instant
+    ) {
         let (group, connection) = identify(hash, storage)
+        let tenant = storage.pointee.state.tenant
+        storage.pointee.refills.stripes |= UInt16(1) << OpenMisses.stripe(of: group)
+        storage.pointee.refills.doubleChecks.noteMiss(hash)
         misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
-            $0.open(group, connection: connection, bound: head.bound, slack: head.boundSlack)
+            $0.open(
+                group,
+                connection: connection,
+                tenant: tenant,
+                bound: head.bound,
+                slack: head.boundSlack,
+                arrivalBound: arrivalBound
+            )
         }
         guard head.isRefillAwaited else { return }
         if storage.pointee.refills.awaited.count == Self.awaitedMax { storage.pointee.refills.awaited.removeFirst() }
-        let refill = AwaitedRefill(hash: hash, bound: head.bound, tenant: storage.pointee.state.tenant)
+        let refill = AwaitedRefill(hash: hash, bound: head.bound, tenant: tenant)
         storage.pointee.refills.awaited.append(refill)
     }
 
     /// The miss stays open after an error, or if the client gets no reply: a library may repeat the write on a new connection.
     private mutating func end(
         _ refill: Refill,
-        role: CacheAsideRole,
         _ status: ReplyStatus,
         _ storage: Storage,
         _ now: Instant
     ) {
         if status == .notStored { storage.pointee.refills.refusedHash = refill.hash }
-        guard status == .stored || status == .notStored, role != .unmatched, rules.keepsMissesUntilAnswered else {
+        guard status == .stored || status == .notStored, refill.role != .unmatched, rules.keepsMissesUntilAnswered
+        else {
             return
         }
         close(refill, storage, now)
@@ -270,7 +331,7 @@ struct RefillMatcher: ~Copyable {
         }
         let (group, connection) = identify(refill.hash, storage)
         misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
-            $0.close(group, connection: connection, bound: refill.bound)
+            $0.close(group, connection: connection, bound: refill.bound, mayBeUpdate: refill.role == .refillByAddress)
         }
     }
 
@@ -279,13 +340,15 @@ struct RefillMatcher: ~Copyable {
     }
 
     private mutating func identify(_ hash: UInt64, _ storage: Storage) -> (group: UInt64, connection: UInt32) {
-        while storage.pointee.refills.connection == 0 {
+        while storage.pointee.refills.connection == 0
+            || storage.pointee.refills.connection == MissTable.closedConnection
+        {
             lastConnection += 1
             storage.pointee.refills.connection = UInt32(truncatingIfNeeded: KeyHash.mix(lastConnection))
         }
         let connection = storage.pointee.refills.connection
         let client = rules.matchesMissesByAddress ? storage.pointee.refills.address : UInt64(connection)
-        return (KeyHash.mix(hash ^ KeyHash.mix(client)), connection)
+        return (MissTable.group(hash: hash, client: client), connection)
     }
 
     // MARK: - Waits
@@ -308,14 +371,35 @@ struct RefillMatcher: ~Copyable {
             $0.match(group, connection: connection)
         }
         guard match?.isOwn != true || !rules.ownMissesSkipWaits else { return false }
+        if rules.budgetsWaits, let prefix = prefixes.index(of: key), !budgets[prefix].allowsWait(now) {
+            storage.pointee.refills.skipped = (KeyHash.hash(key), now.advanced(byMilliseconds: waitMilliseconds))
+            misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) { $0.countSkippedWait() }
+            return false
+        }
         storage.pointee.refills.waitingID = id
         return true
     }
 
+    @inline(never)
+    private mutating func noteWait(of request: Pending, isHit: Bool, _ now: Instant) {
+        guard let prefix = prefixes.index(of: request.pointee.key) else { return }
+        if isHit {
+            budgets[prefix].earn()
+        } else if request.pointee.cacheAside == .hasTimedOut {
+            budgets[prefix].noteTimeout(now)
+        }
+    }
+
+    /// Whether all the input from that offset on is one binary no-op, which only asks for the replies before it.
+    static func isNoop(_ input: UnsafeRawBufferPointer, from offset: Int = 0) -> Bool {
+        input.count &- offset == BinaryHeader.byteCount && input[offset] == BinaryHeader.requestMagic
+            && input[offset &+ 1] == BinaryOpcode.noop.rawValue
+    }
+
     /// More input has come. Replies keep their order, and it may be the refill that the connection waits for.
     @inline(__always)
-    mutating func noteInput(of storage: Storage) {
-        if storage.pointee.refills.lastRead != nil, rules.requestsEndWaits {
+    mutating func noteInput(_ input: UnsafeRawBufferPointer, of storage: Storage) {
+        if storage.pointee.refills.lastRead != nil, rules.requestsEndWaits, !Self.isNoop(input) {
             endWait(of: storage, hasClientLeft: false)
         }
     }
@@ -328,8 +412,17 @@ struct RefillMatcher: ~Copyable {
 
     /// The client has closed. Its misses stay open, since a refill may come through another connection.
     mutating func endRefills(of storage: Storage) {
+        let stripes = exchange(&storage.pointee.refills.stripes, with: 0)
+        misses.noteClosed(storage.pointee.refills.connection, stripes: stripes)
         let awaited = exchange(&storage.pointee.refills.awaited, with: [])
         if rules.closesEndRefills { actions += awaited.map(Action.endRefill) }
+    }
+}
+
+extension KeyDetails {
+    /// A binary multi-get is a series of quiet reads and a no-op. libmemcached sends a single get in the same way.
+    fileprivate var isSingleRead: Bool {
+        format.quiet ? format.style.language == .binary && start == 0 : isFirst && format.isLast
     }
 }
 

@@ -55,7 +55,7 @@ struct SessionDispatcher: ~Copyable {
     ) -> Int {
         executeGathered(&router, &turn)
         responder.budget.limit(session)
-        if responder.refills.isOn, !bytes.isEmpty { responder.refills.noteInput(of: session.storage) }
+        if responder.refills.isOn, !bytes.isEmpty { responder.refills.noteInput(bytes, of: session.storage) }
         var wanted = 0
         let consumed = take(bytes, session, wanted: &wanted, &router, &turn)
         let left = bytes.count &- consumed
@@ -100,8 +100,10 @@ struct SessionDispatcher: ~Copyable {
                 break
             }
             let filled = batch.fill(bytes, from: consumed, session)
+            let endsInNoop = responder.refills.isOn && RefillMatcher.isNoop(bytes, from: filled.consumed)
+            let inputBytes = endsInNoop ? filled.consumed : bytes.count
             let executed =
-                filled.count == 0 ? 0 : executeBatch(filled.count, inputBytes: bytes.count, session, &router, &turn)
+                filled.count == 0 ? 0 : executeBatch(filled.count, inputBytes: inputBytes, session, &router, &turn)
             keysLeft -= executed
             if executed < filled.count {
                 // The session's next call begins at that key.
