@@ -5,6 +5,7 @@
     run.py --self-check          memcached beside memcached: checks the corpus itself, and that it marks every
                                  difference between 1.6.18 and 1.6.45 and no other; the same of `rewritings`
     … --cache-aside              Henge with `--cache-aside '*'`; `cache-aside.txt` and `refills` have the differences
+    … --cache-aside-observe      Henge with `--cache-aside-observe '*'`, which must change no reply
     … --disk                     Henge with a disk tier, to which every item goes at once; see `demotions`
     … --compression              Henge with every value compressed
     … --through node             two nodes with two workers, of which the replica is asked; or `gateway`, before them
@@ -389,6 +390,7 @@ def old_server(options: argparse.Namespace) -> Iterator[tuple[str, int]]:
 def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tuple[nodes.Cluster, tuple[str, int]]]:
     """The nodes that the options describe, and the address to ask."""
     arguments = ("--cache-aside", "*") if options.cache_aside else ()
+    arguments += ("--cache-aside-observe", "*") if options.cache_aside_observe else ()
     count = 2 if options.through else 1
     with nodes.Cluster(options.henge, count, directory, seeds=count > 1, workers=count, arguments=arguments) as cluster:
         if options.through == "node":
@@ -404,6 +406,8 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
         cluster.wait_settled()
         if options.cache_aside:
             cache_aside.wait_covered(cluster.clients().values(), "")
+        if options.cache_aside_observe:
+            cache_aside.wait_observed(cluster, "*")
         if options.through == "gateway":
             # Values of every size go through the near cache.
             with Gateway(cluster, arguments=("--near-min-item", "0")) as gateway:
@@ -424,6 +428,7 @@ def main() -> int:
     parser.add_argument("--henge", help="the program to test")
     parser.add_argument("--self-check", action="store_true", help="memcached in the place of Henge")
     parser.add_argument("--cache-aside", action="store_true", help="Henge with cache-aside for all keys")
+    parser.add_argument("--cache-aside-observe", action="store_true", help="Henge that observes all keys")
     parser.add_argument("--disk", action="store_true", help="Henge with all items on disk")
     parser.add_argument("--compression", action="store_true", help="Henge with every value compressed")
     parser.add_argument("--through", choices=("node", "gateway"), help="two nodes, and what is asked")
@@ -441,6 +446,7 @@ def main() -> int:
         parser.error("exactly one of --henge and --self-check")
     given = {"--cache-aside": options.cache_aside, "--disk": options.disk, f"--through {options.through}": options.through}
     given[f"--bridge {options.bridge}"] = options.bridge
+    given["--cache-aside-observe"] = options.cache_aside_observe
     given["--compression"] = options.compression
     flags = [flag for flag, is_given in given.items() if is_given]
     if flags and options.self_check:

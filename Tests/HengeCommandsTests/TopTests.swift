@@ -83,6 +83,22 @@ import Testing
         #expect(!lines.contains { $0.contains("\u{1b}") || $0.contains("removed") })
     }
 
+    @Test func `observed prefixes are shown with their sums, refill times and flags`() {
+        var report = report(nodes: 3)
+        var part = ObservationReport(prefix: "page:")
+        (part.staleSets, part.duplicateQueries, part.unrefilledMisses) = (1, 2, 3)
+        (part.refillCounts, part.increments) = ([45, 5, 0], 10)
+        report.overview.observations = [
+            ObservationReport(prefix: "page:", sum: [part, part], bounds: [25_000, 50_000])
+        ]
+        var view = TopView()
+        #expect(view.lines(report, size: .usual).contains { $0.text.contains("1-8") })
+        _ = view.press(.character("8"))
+        let lines = view.lines(report, size: .usual).map(\.text).drop { !$0.contains("OBSERVED") }
+        let cells = lines.dropFirst().first?.split(separator: " ").joined(separator: " ")
+        #expect(cells == "page: counters 100 2 4 6 50ms 25ms", "\(lines)")
+    }
+
     @Test func `transfers stand below their task`() {
         #expect(screen(report(nodes: 4), after: "3")[4] == "transfer  9.0M/s  n3 → n1")
     }

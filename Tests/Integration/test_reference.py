@@ -21,6 +21,7 @@ METRIC_SOURCES = (
     "Sources/Node/NodeAdmin/Metrics+Gateways.swift",
     "Sources/Node/NodeAdmin/Metrics+Buffers.swift",
     "Sources/Node/NodeAdmin/Metrics+Exporter.swift",
+    "Sources/Node/NodeAdmin/Metrics+Observation.swift",
     "Sources/Node/NodeAdmin/Metrics+Outages.swift",
     "Sources/Node/NodeAdmin/Metrics+Prediction.swift",
     "Sources/Node/NodeAdmin/Metrics+Relays.swift",

@@ -52,6 +52,22 @@ import Testing
         #expect(try resolve(flags: given + [flag("cache-aside.prefixes", "*")]).warnings == [])
     }
 
+    @Test(arguments: [
+        ("true", "not a switch"), (#"["a:","b/"]"#, "without brackets"), ("product%3A", "write 'product:'"),
+        ("a:;b/", "with commas"),
+    ])
+    func `a prefix that looks like a mistake gets a warning with the remedy`(text: String, remedy: String) throws {
+        for key in ["cache-aside.prefixes", "cache-aside.observe"] {
+            let warnings = try resolve(flags: [flag(key, text)]).warnings
+            #expect(warnings.contains { $0.contains(key) && $0.contains(remedy) }, "\(warnings)")
+        }
+    }
+
+    @Test func `ordinary prefixes get no warning`() {
+        let settings = CacheAsideSettings(prefixes: ["*", ":1:a:", "views/", "online:", "100%", "caf%C3%A9%20"])
+        #expect(PrefixAdvice.warnings(for: settings).isEmpty)
+    }
+
     @Test func `a reload takes all but the size of the table`() throws {
         var running = try resolve()
         let newer = try resolve(file: "[cache-aside]\nprefixes = \"*\"\nwait = 0\nmax-open-misses = 2000")

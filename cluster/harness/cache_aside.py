@@ -53,6 +53,16 @@ def configure(cluster: Cluster, **settings: object) -> None:
             raise ClusterError(f"henge reload failed on {node.name}: {done.stdout}{done.stderr}")
 
 
+def wait_observed(cluster: Cluster, prefix: str) -> None:
+    """Waits until all nodes observe that prefix."""
+    sample = f'henge_cache_aside_observed_misses_total{{prefix="{prefix}"}}'
+    poll(
+        f"the observation of {prefix}",
+        time.monotonic() + PATIENCE_SECONDS,
+        lambda: all(sample in cluster.metrics(name) for name in cluster.clients()),
+    )
+
+
 def wait_covered(addresses: Iterable[tuple[str, int]], prefix: str, *, is_covered: bool = True) -> None:
     """Waits until stale sets of keys with that prefix are stopped at all addresses, or stored at all of them."""
 

@@ -1,9 +1,12 @@
 /// The cache-aside settings that the cluster has adopted.
 package struct CacheAsideStatus: Codable, Hashable, Sendable {
-    /// Sorted; `*` stands for all keys.
+    /// The protected ones, sorted; `*` stands for all keys.
     package var prefixes: [String]
     @Reported package var waitMilliseconds: UInt64
     @Reported package var windowMilliseconds: UInt64
+    @Reported package var holdOffMilliseconds: UInt64 = 0
+    @Reported package var exceptions: [String] = []
+    @Reported package var observed: [String] = []
 
     package init(prefixes: [String], waitMilliseconds: UInt64, windowMilliseconds: UInt64) {
         self.prefixes = prefixes
@@ -15,6 +18,8 @@ package struct CacheAsideStatus: Codable, Hashable, Sendable {
 /// What cache-aside did for the keys of one configured prefix, at their primaries, since those started.
 package struct CacheAsideReport: Codable, Hashable, Sendable {
     package var prefix: String
+    /// Its misses and writes.
+    @Reported package var matches: UInt64 = 0
     /// Refills that were stored, and those of them that were stored for at most a second.
     @Reported package var refills: UInt64 = 0
     @Reported package var shortenedRefills: UInt64 = 0
@@ -32,6 +37,7 @@ package struct CacheAsideReport: Codable, Hashable, Sendable {
     package init(prefix: String, sum parts: [CacheAsideReport]) {
         self.prefix = prefix
         for part in parts where part.prefix == prefix {
+            matches &+= part.matches
             refills &+= part.refills
             shortenedRefills &+= part.shortenedRefills
             staleSets &+= part.staleSets

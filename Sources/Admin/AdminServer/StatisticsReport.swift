@@ -75,6 +75,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     package var gateways: Gateways?
     /// By prefix; nil while cache-aside is off.
     package var cacheAside: [CacheAsideReport]?
+    /// By prefix; nil while none is observed.
+    package var observations: [ObservationReport]?
     /// By name.
     @Reported package var peers: [Peer] = []
     /// Nil without a disk tier.
@@ -297,6 +299,8 @@ package struct OverviewReport: Codable, Hashable, Sendable {
     @Reported package var transfers: [Transfer]
     /// The sums of all members, for each prefix of `status`; nil while cache-aside is off.
     package var cacheAside: [CacheAsideReport]?
+    /// The same for the observed prefixes.
+    package var observations: [ObservationReport]?
 
     /// - Parameter cacheAside: the members' own counts.
     package init(
@@ -306,7 +310,8 @@ package struct OverviewReport: Codable, Hashable, Sendable {
         transfers: [Transfer] = [],
         cacheAside: [CacheAsideReport] = []
     ) {
-        self.cacheAside = status.cacheAside?.prefixes.map { CacheAsideReport(prefix: $0, sum: cacheAside) }
+        let prefixes = status.cacheAside?.prefixes ?? []
+        self.cacheAside = prefixes.isEmpty ? nil : prefixes.map { CacheAsideReport(prefix: $0, sum: cacheAside) }
         self.unixMilliseconds = unixMilliseconds
         self.status = status
         self.nodes = nodes

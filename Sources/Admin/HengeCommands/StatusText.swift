@@ -37,13 +37,18 @@ struct StatusText {
     }
 
     private var head: [Line] {
+        func fact(_ title: String, prefixes: [String]?) -> String? {
+            guard let prefixes, !prefixes.isEmpty else { return nil }
+            return title + " " + PlainText.shortened(prefixes.joined(separator: ","), to: 60)
+        }
         let facts: [String?] = [
             "cluster \(status.cluster)", Self.nodesUp(status),
             status.gateways.map { $0 == 1 ? "1 gateway" : "\($0) gateways" },
             status.$replicas.map { "replicas \($0)" },
             "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
             status.clusterId.map { "id \($0)" }, status.clusterVersion.map { "cluster version \($0)" },
-            status.cacheAside.map { "cache-aside " + PlainText.shortened($0.prefixes.joined(separator: ","), to: 60) },
+            fact("cache-aside", prefixes: status.cacheAside?.prefixes),
+            fact("observing", prefixes: status.cacheAside?.observed),
         ]
         return Self.healthLines(status, columns: columns) + Line.facts(facts.compactMap { $0 }, columns: columns)
     }

@@ -81,7 +81,7 @@ extension NodeSettings {
 
     /// What works but is worth a line at the start.
     package var warnings: [String] {
-        var warnings: [String] = []
+        var warnings = PrefixAdvice.warnings(for: cacheAside)
         if tlsListen.isEmpty, tlsCertificate != nil {
             warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }

@@ -56,6 +56,7 @@ package struct DataPlane: ~Copyable {
         let misses = openMisses ?? OpenMisses(countMax: 4096, mayHaveLostMissesAt: nil, locks: nil)
         let refills = RefillMatcher(worker: worker, misses: misses, topology: topology, rules: configuration.rules)
         sessions = SessionDispatcher(worker: worker, configuration: configuration, refills: refills)
+        sessions.identifiesReaders = !topology.cacheAside.observed.isEmpty
         router = Router(
             worker: worker,
             shards: shards,
@@ -277,6 +278,7 @@ package struct DataPlane: ~Copyable {
         if let prefixes = sessions.responder.refills.adopt(topology, now: turn.now.instant) {
             router.doubtWrites(under: prefixes)
         }
+        sessions.identifiesReaders = !topology.cacheAside.observed.isEmpty
         router.adopt(topology, &sessions.responder, &turn)
     }
 

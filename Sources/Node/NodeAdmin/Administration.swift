@@ -33,6 +33,7 @@ package final class Administration: NodeAdministration {
     private let restarts: RestartTasks
     private let recorder: StatisticsRecorder
     private let profiler: MemoryProfiler
+    private let prefixWatch: PrefixWatch
     private let state = Mutex(State())
 
     private struct State {
@@ -58,6 +59,7 @@ package final class Administration: NodeAdministration {
         self.writer = writer
         isZoneExpected = settings.zone.isEmpty && getenv("HENGE_ZONE") != nil
         others = MemberReports(node: node)
+        prefixWatch = PrefixWatch(shared: node.shared)
         recorder = StatisticsRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
         profiler = MemoryProfiler(shared: node.shared, separator: settings.prefixSeparator)
     }
@@ -117,6 +119,9 @@ package final class Administration: NodeAdministration {
                 waitMilliseconds: settings.waitMilliseconds,
                 windowMilliseconds: settings.windowMilliseconds
             )
+            status.cacheAside?.holdOffMilliseconds = settings.holdOffMilliseconds
+            status.cacheAside?.exceptions = settings.exceptions
+            status.cacheAside?.observed = settings.observed
         }
         // A node that has never had a log does not know the cluster's version.
         if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version > .first {
@@ -137,7 +142,7 @@ package final class Administration: NodeAdministration {
     private func warnings(of condition: ClusterCondition) -> [String] {
         var condition = condition
         condition.isZoneExpected = isZoneExpected
-        return condition.warnings
+        return condition.warnings + prefixWatch.warnings
     }
 
     /// This node's part, and behind it those of the other members where the cluster is asked about.
@@ -361,6 +366,16 @@ package final class Administration: NodeAdministration {
         await ProblemWatch(shared: node.shared, logger: logger).run(node.note(problems:))
     }
 
+    /// Warns of cache-aside prefixes that match no traffic, until it is cancelled.
+    package func watchPrefixes(logger: Logger) async {
+        await prefixWatch.run(logger: logger) {
+            let living = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
+            let reports: [String: StatisticsReport] = await others.ask("/v1/figures", of: living, isPatient: true)
+            let own = await statistics()
+            return reports.count == living.count ? [own] + Array(reports.values) : nil
+        }
+    }
+
     /// Reports the disk tier, if there is one, to the log and the other members, until it is cancelled.
     package func watchDiskTier(logger: Logger) async {
         guard let file = nodeSettings.disk.file else { return }
@@ -411,13 +426,19 @@ package final class Administration: NodeAdministration {
             return OverviewReport.Node(name: name, statistics: known[name]?.report, ageMilliseconds: age)
         }
         let transfers = names.flatMap { fresh[$0]?.transfers ?? [] }
-        return OverviewReport(
+        var overview = OverviewReport(
             unixMilliseconds: now.unixMilliseconds,
             status: status,
             nodes: nodes,
             transfers: transfers,
             cacheAside: names.flatMap { known[$0]?.report.cacheAside ?? [] }
         )
+        if let observed = status.cacheAside?.observed, !observed.isEmpty {
+            let parts = names.flatMap { known[$0]?.report.observations ?? [] }
+            let bounds = fresh[nodeSettings.name]?.bounds ?? []
+            overview.observations = observed.map { ObservationReport(prefix: $0, sum: parts, bounds: bounds) }
+        }
+        return overview
     }
 
     package func ask(

@@ -10,6 +10,7 @@ extension SharedState {
         return CacheAsideSettings.sorted(Array(counts.keys)).compactMap { prefix in
             guard let counts = counts[prefix] else { return nil }
             var report = CacheAsideReport(prefix: prefix)
+            report.matches = counts.matches
             (report.refills, report.shortenedRefills) = (counts.refills, counts.shortenedRefills)
             (report.staleSets, report.unverifiedSets) = (counts.staleSets, counts.unverifiedSets)
             (report.queriesSaved, report.waitTimeouts) = (counts.queriesSaved, counts.waitTimeouts)

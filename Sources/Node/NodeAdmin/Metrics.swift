@@ -62,6 +62,7 @@ enum Metrics {
         gateways(shared.gateways.statistics, facts, &page)
         page.add(prediction)
         page.add(shared.cacheAsideReports)
+        page.add(observed: shared.observedCounts)
         if let disk = facts.process.disk, let io = shared.diskIO { page.add(disk, io, facts.store, counters) }
         page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))
         process(allowedBytes: allowedBytes, storeBytes: storeBytes, &page)

@@ -148,6 +148,8 @@ final class StatisticsRecorder: Sendable {
         report.gateways = gateways
         let cacheAside = node.shared.cacheAsideReports
         if !cacheAside.isEmpty { report.cacheAside = cacheAside }
+        let observations = node.shared.observationReports
+        if !observations.isEmpty { report.observations = observations }
         report.diskTier = facts.process.disk.map {
             DiskTierCounts(hits: facts.store.diskHits, writtenBytes: $0.log.writtenBytes)
         }

@@ -110,6 +110,7 @@ package final class RunningSettings: Sendable {
         // Nothing can fail from here on.
         gate.adopt(access.tokens, certificates: access.adminCertificates)
         writer.level = next.settings.logLevel.level
+        for warning in PrefixAdvice.warnings(for: next.settings.cacheAside) { logger.warning("\(warning)") }
         let live = Self.live(next.settings, next.resolved, access)
         next.compared = live.control.compared
         state.withLock { $0 = next }

@@ -174,6 +174,8 @@ enum Server {
         let history = Task { await administration.keepHistory() }
         let predictions = Task { await administration.predictHitRatios() }
         defer { predictions.cancel() }
+        let prefixes = Task { [logger] in await administration.watchPrefixes(logger: logger) }
+        defer { prefixes.cancel() }
         let problems = Task { [logger] in await administration.watchProblems(logger: logger) }
         defer { problems.cancel() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)

@@ -11,7 +11,9 @@ struct Top: ContextCommand {
             Esc clears the filter.
 
             While cache-aside is on, 8 shows the stale sets stopped, queries saved and waits timed out for each of its \
-            prefixes, counted since each node started.
+            prefixes, counted since each node started. While prefixes are observed, the last list shows their refills, stale \
+            sets, duplicate queries, misses without a refill and refill times, and flags those that should not be \
+            protected.
 
             The charts cover one hour. A dot marks an interval with no data. A dotted bar marks incomplete data, \
             because a node has restarted since then or is not responding.

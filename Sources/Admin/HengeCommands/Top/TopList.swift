@@ -8,6 +8,7 @@ struct TopList {
         case hotKeys = "hot keys"
         case prefixes, tenants, events
         case cacheAside = "cache-aside prefixes"
+        case observed = "observed prefixes"
     }
 
     /// What rows are sorted by; a list without that metric stays as it usually is.
@@ -76,6 +77,9 @@ struct TopList {
         case .cacheAside:
             let head = ["STALE SETS STOPPED", "QUERIES SAVED", "WAITS TIMED OUT", "CACHE-ASIDE" + part]
             return TextTable(head, fit: .names(column: 3))
+        case .observed:
+            let head = ["OBSERVED" + part, "FLAGS", "REFILLS", "STALE", "DUPLICATE", "UNREFILLED", "P99", "P50"]
+            return TextTable(head, fit: .names(column: 0, spare: 2))
         }
     }
 
@@ -92,6 +96,7 @@ struct TopList {
             return (traffic.prefixes + [traffic.other].filter { $0.reads + $0.writes > 0 }).map(row)
         case .tenants: return try report.traffic.get().tenants.map(row)
         case .cacheAside: return (overview.cacheAside ?? []).map(row)
+        case .observed: return (overview.observations ?? []).map(row)
         case .events:
             return EventText.entries(try report.events.get()).reversed().map {
                 Row(cells: [CompactText.ago($0.unixMilliseconds, now: overview.unixMilliseconds)] + $0.cells)
@@ -156,6 +161,19 @@ struct TopList {
             cells: numbers.map { $0.map { Readable.count(Int(clamping: $0)) } ?? "-" } + [counts.prefix],
             name: counts.prefix,
             numbers: [.usual: Double(counts.staleSets) + Double(counts.queriesSaved) + Double(counts.waitTimeouts)]
+        )
+    }
+
+    private static func row(_ seen: ObservationReport) -> Row {
+        let numbers = [seen.$refills, seen.$staleSets, seen.$duplicateQueries, seen.$unrefilledMisses]
+        var cells = [seen.prefix, seen.flags.isEmpty ? "-" : seen.flags.joined(separator: ",")]
+        cells += numbers.map { $0.map { Readable.count(Int(clamping: $0)) } ?? "-" }
+        cells += [seen.refillP99, seen.refillP50].map { CompactText.latency(microseconds: $0.map { Double($0) }) }
+        let gain = Double(seen.staleSets) + Double(seen.duplicateQueries)
+        return Row(
+            cells: cells,
+            name: seen.prefix,
+            numbers: [.usual: gain, .misses: Double(seen.misses), .latency: Double(seen.refillP99 ?? 0)]
         )
     }
 

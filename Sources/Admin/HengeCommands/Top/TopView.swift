@@ -16,10 +16,11 @@ struct TopView: LiveView {
     private var isTyping = false
     /// The first row that is seen of a list that is shown alone, and how many are.
     private var window = (first: 0, count: 1)
-    private var hasCacheAside = false
+    /// The lists of features that are off.
+    private var hidden: [TopList.Kind] = [.cacheAside, .observed]
 
     /// What the keys from 1 on show; nil: some of each list.
-    private var pages: [TopList.Kind?] { [nil] + TopList.Kind.allCases.filter { $0 != .cacheAside || hasCacheAside } }
+    private var pages: [TopList.Kind?] { [nil] + TopList.Kind.allCases.filter { !hidden.contains($0) } }
 
     // MARK: - Keys
 
@@ -64,7 +65,8 @@ struct TopView: LiveView {
     /// Exactly as many as there are rows.
     mutating func lines(_ report: TopReport, size: Screen.Size) -> [Line] {
         let (columns, rows) = (size.columns, size.rows - 1)
-        hasCacheAside = report.overview.cacheAside != nil
+        hidden = report.overview.cacheAside == nil ? [.cacheAside] : []
+        if report.overview.observations == nil { hidden.append(.observed) }
         if !pages.contains(page) { page = nil }
         var lines = head(report.overview, columns: columns)
         if let page {

@@ -1,7 +1,7 @@
 package import ClusterCore
 
 /// How long requests took, in fixed buckets.
-package struct LatencyHistogram: Sendable {
+package struct LatencyHistogram: BitwiseCopyable, Sendable {
     /// Upper bounds of the buckets but the last, which has none, in microseconds.
     package static var bounds: [UInt64] { inlineBounds.indices.map { inlineBounds[$0] } }
     private static let inlineBounds: InlineArray<15, UInt64> = [

@@ -8,6 +8,7 @@ import SliceTable
 extension ShardPlane {
     package mutating func adopt(_ settings: CacheAsideSettings, _ context: Context) {
         setCacheAside(isOn: settings.isProtecting)
+        observe(settings)
         guard withRefills({ $0.adopt(settings) }) == true else { return }
         for slice in slices { forgetInvalidations(of: slice, context) }
     }
@@ -24,7 +25,8 @@ extension ShardPlane {
     @inline(__always)
     mutating func cacheAsideMiss(_ frame: RequestFrame, hash: UInt64, origin: Origin, _ context: Context) -> ReplyHead?
     {
-        refills == nil ? nil : openMiss(frame, hash: hash, origin: origin, context)
+        withObserver { $0.noteMiss(frame, hash: hash, now: context.now.instant) }
+        return refills == nil ? nil : openMiss(frame, hash: hash, origin: origin, context)
     }
 
     @inline(never)

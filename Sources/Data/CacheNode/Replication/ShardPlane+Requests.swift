@@ -104,6 +104,15 @@ extension ShardPlane {
         let outcome = Self.told(decided, frame)
         if case .miss = outcome, applied == .none { return answerMiss(frame, slice, hash: hash, origin: origin, &turn) }
         if frame.cacheAside.isAfterWait { withRefills { $0.noteHitAfterWait(frame.key) } }
+        withObserver {
+            $0.noteWrite(
+                frame,
+                hash: hash,
+                isExpired: operation.isExpired,
+                isApplied: applied != .none,
+                now: now.instant
+            )
+        }
         var change = applied
         if change != .none || frame.isCarriedOutOnce {
             let time = turn.context.monotonicMilliseconds
@@ -349,6 +358,7 @@ extension ShardPlane {
             withRefills { $0.noteFlush(local, tenant: tenant, flushVersion: flushVersion, now: time) }
         }
         if exptime == 0, tenant == nil { noteFlushRequest(at: turn.now.instant) }
+        if exptime <= 0 { withObserver { $0.noteFlush(of: slice, tenant: tenant) } }
         if exptime == 0, isFlushedEverywhere(slice) { return .done }
         store.settle(slice: slice, now: turn.now)
         let version = stamp(slice, turn.now)

@@ -83,6 +83,8 @@ package struct ShardPlane: ~Copyable {
     var pulls = PullQueue()
     /// Nil while cache-aside is off.
     private(set) var refills: RefillGuard?
+    /// Nil while no prefix is observed.
+    private var observer: RefillObserver?
     /// See `ReplicationCommand.clockAhead`.
     private(set) var isClockAhead = false
     package var counters = Counters()
@@ -296,6 +298,22 @@ package struct ShardPlane: ~Copyable {
         refills == nil ? nil : body(&refills!)
     }
 
+    /// Creates, updates or frees the observer.
+    mutating func observe(_ settings: CacheAsideSettings) {
+        if settings.observed.isEmpty {
+            observer = nil
+        } else if observer == nil {
+            observer = RefillObserver(slices: slices, memoryBytes: store.configuration.memoryBytes)
+        }
+        observer?.adopt(settings)
+    }
+
+    @inline(__always)
+    mutating func withObserver(_ body: (inout RefillObserver) -> Void) {
+        // The condition proves the unwrapping safe.
+        if observer != nil { body(&observer!) }
+    }
+
     @discardableResult
     mutating func withDiskJobs<Result>(_ body: (inout DiskJobs) -> Result) -> Result { body(&diskJobs) }
 
@@ -423,6 +441,7 @@ package struct ShardPlane: ~Copyable {
         accesses.send(from: &store, states, peers, &counters, &turn)
         sendEvictions(&turn)
         expirePulls(now: now)
+        observer?.expire(now: now)
         if hasDisk { diskJobs.listed.expire(now: now) }
         refills?.expire(now: turn.context.monotonicMilliseconds)
         // As much a second, however often it comes.

@@ -28,6 +28,8 @@ struct SessionDispatcher: ~Copyable {
     var authenticator: Authenticator
     var statistics: StatisticsReporter
     var watchers: Watchers
+    /// Whether reads name their connection too, as `RefillObserver` needs.
+    var identifiesReaders = false
     private let writesAwaitReads: Bool
     private let listings: ListingScope
     private let allowsFlush: Bool
@@ -256,9 +258,11 @@ struct SessionDispatcher: ~Copyable {
                 now: turn.now.instant
             )
         }
-        if !entry.pointee.isPlainRead {
+        if !entry.pointee.isPlainRead || identifiesReaders {
             storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
+        }
+        if !entry.pointee.isPlainRead {
             let isQuiet = entry.pointee.details.format.quiet
             if responder.abandonment.mayBeOverdue(isQuiet: isQuiet, storage, now: turn.now.instant),
                 AbandonedWrite.concerns(entry.pointee.frame.verb),

@@ -33,7 +33,7 @@ package struct SessionState: Sendable {
     var gaveUpAt = Instant(nanoseconds: 0)
     /// The client has sent its unexecuted requests no earlier; zero if that is unknown. See `AbandonmentWatch`.
     var sentAfter = Instant(nanoseconds: 0)
-    /// See `RequestFrame.writer`; 0 before the first write.
+    /// See `RequestFrame.writer`; 0 before the first request that carries it.
     private(set) var writer: UInt32 = 0
     var parser: RequestParser
     var remainder = Remainder()

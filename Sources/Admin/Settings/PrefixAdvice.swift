@@ -1,0 +1,41 @@
+package import ClusterCore
+
+/// Recognizes cache-aside prefixes that are probably mistakes. They are not refused, because a key may begin with them.
+package enum PrefixAdvice {
+    private static let switches = ["true", "false", "yes", "no", "on", "off", "1", "0", "all", "none"]
+
+    package static func warnings(for settings: CacheAsideSettings) -> [String] {
+        let lists = [("prefixes", settings.prefixes), ("except", settings.exceptions), ("observe", settings.observed)]
+        return lists.flatMap { name, prefixes in
+            prefixes.compactMap { prefix in
+                remedy(for: prefix).map {
+                    "cache-aside.\(name) takes '\(prefix)' literally as the start of a key: \($0)"
+                }
+            }
+        }
+    }
+
+    private static func remedy(for prefix: String) -> String? {
+        if switches.contains(prefix.lowercased()) {
+            return "it is not a switch, so name prefixes such as 'product:', or leave it empty"
+        }
+        if prefix.first == "[" || prefix.last == "]" { return "write a list without brackets, as in 'product:,views/'" }
+        if prefix.contains(";") { return "separate prefixes with commas" }
+        let decoded = percentDecoded(prefix)
+        return decoded == prefix ? nil : "'watch' and key listings print keys percent-encoded, so write '\(decoded)'"
+    }
+
+    /// Only printable ASCII is decoded. Rails really sends other bytes percent-encoded.
+    private static func percentDecoded(_ text: String) -> String {
+        var (decoded, rest) = ("", text[...])
+        while let character = rest.popFirst() {
+            if character == "%", let code = UInt8(rest.prefix(2), radix: 16), (0x21...0x7e).contains(code) {
+                decoded.unicodeScalars.append(Unicode.Scalar(code))
+                rest = rest.dropFirst(2)
+            } else {
+                decoded.append(character)
+            }
+        }
+        return decoded
+    }
+}

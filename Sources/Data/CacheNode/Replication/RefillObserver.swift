@@ -1,0 +1,152 @@
+import ClusterCore
+import PeerProtocol
+
+/// A shard's part in `cache-aside.observe`: it pairs misses with their refills, and counts what protection would change.
+///
+/// The primary sees all misses and writes of a key, each with its client's connection. The observer is told of a request
+/// after it was decided and returns nothing, so it cannot change a reply.
+struct RefillObserver: ~Copyable {
+    private struct Flush {
+        /// It came after the misses with lower numbers.
+        var end = 0
+        /// Nil for all tenants.
+        var tenant: UInt32?
+    }
+
+    /// A node's misses take a 64th of its memory, at most this. That is 131,072 misses.
+    private static let missBytesMax = 4 << 20
+
+    private var settings = CacheAsideSettings()
+    private var prefixes = KeyPrefixes([])
+    /// The protected prefixes and the exceptions; nil without any.
+    private var ignored: KeyPrefixes?
+    private var misses: ObservedMisses
+    private let firstSlice: Int
+    private var lastFlushes: SliceColumn<Flush>
+    /// In the order of `prefixes`.
+    private var counts: [ObservedCounts] = []
+
+    /// - Parameter memoryBytes: the node's.
+    init(slices: Range<Int>, memoryBytes: Int) {
+        misses = ObservedMisses(bytesMax: min(Self.missBytesMax, memoryBytes / 64) / (Slice.count / slices.count))
+        firstSlice = slices.lowerBound
+        lastFlushes = SliceColumn(repeating: Flush(), count: slices.count)
+    }
+
+    /// By prefix.
+    var statistics: [String: ObservedCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
+
+    mutating func adopt(_ settings: CacheAsideSettings) {
+        guard exchange(&self.settings, with: settings) != settings else { return }
+        let (before, others) = (statistics, settings.prefixes + settings.exceptions)
+        prefixes = KeyPrefixes(settings.observed)
+        ignored = others.isEmpty ? nil : KeyPrefixes(others)
+        counts = prefixes.names.map { before[$0] ?? ObservedCounts() }
+        misses.removeAll()
+    }
+
+    mutating func expire(now: Instant) {
+        while let miss = misses.oldest,
+            miss.state == .closed || miss.at.advanced(byMilliseconds: settings.windowMilliseconds) <= now
+        {
+            if miss.state == .open { counts[Int(miss.prefix)].unrefilledMisses += 1 }
+            misses.removeOldest()
+        }
+    }
+
+    @inline(never)
+    mutating func noteMiss(_ frame: RequestFrame, hash: UInt64, now: Instant) {
+        guard frame.verb != .inspect, let prefix = prefix(of: frame.key) else { return }
+        counts[prefix].misses += 1
+        if misses.isFull, let oldest = misses.oldest {
+            if oldest.state == .open { counts[Int(oldest.prefix)].droppedMisses += 1 }
+            misses.removeOldest()
+        }
+        misses.append(hash, connection: frame.writer, prefix: UInt8(prefix), at: now)
+    }
+
+    /// - Parameters:
+    ///   - isExpired: its expiry is in the past, which makes it a delete.
+    ///   - isApplied: it has changed the store.
+    @inline(never)
+    mutating func noteWrite(_ frame: RequestFrame, hash: UInt64, isExpired: Bool, isApplied: Bool, now: Instant) {
+        guard isExpired || (frame.isCarriedOutOnce && frame.verb != .touch), let prefix = prefix(of: frame.key) else {
+            return
+        }
+        if frame.mayBeRefill, !isExpired, let number = match(hash, connection: frame.writer) {
+            return noteRefill(of: number, frame, isStored: isApplied, now: now)
+        }
+        switch isExpired ? .delete : frame.verb {
+        case .delete, .discard: counts[prefix].deletes += 1
+        case .add: counts[prefix].adds += 1
+        case .increment, .decrement: counts[prefix].increments += 1
+        default: counts[prefix].updates += 1
+        }
+        misses.forEach(of: hash) { _, miss in
+            if miss.invalidations < .max { miss.invalidations += 1 }
+        }
+    }
+
+    mutating func noteFlush(of slice: Int, tenant: UInt32?) {
+        lastFlushes[slice - firstSlice] = Flush(end: misses.end, tenant: tenant)
+    }
+
+    /// The number of the miss that a write refills: the newest one of the most likely kind.
+    private func match(_ hash: UInt64, connection: UInt32) -> Int? {
+        var best: (number: Int?, rank: Int) = (nil, 0)
+        misses.forEach(of: hash) { number, miss in
+            let rank =
+                switch miss.state {
+                case .open: miss.connection == connection ? 4 : 3
+                case .repeated: 2
+                case .claimed: miss.connection == connection ? 1 : 0
+                case .closed: 0
+                }
+            if rank > best.rank { best = (number, rank) }
+        }
+        return best.number
+    }
+
+    private mutating func noteRefill(of number: Int, _ frame: RequestFrame, isStored: Bool, now: Instant) {
+        let refilled = misses[number].pointee
+        let (prefix, flush) = (Int(refilled.prefix), lastFlushes[Slice.index(of: refilled.hash) - firstSlice])
+        let isFlushed = number < flush.end && (flush.tenant == nil || flush.tenant == StoredKey.tenant(of: frame.key))
+        let isOutdated = refilled.invalidations > 0 || isFlushed || refilled.state == .claimed
+        if refilled.state == .claimed {
+            // The key has had more writes than misses, so the write that was counted as this refill was an update.
+            counts[prefix].updates += 1
+        } else {
+            counts[prefix].refillTimes.record(nanoseconds: now.nanoseconds(since: min(refilled.at, now)))
+        }
+        if isOutdated, isStored { counts[prefix].staleSets += 1 }
+        if refilled.invalidations > 1 { counts[prefix].busyRefills += 1 }
+        if !isOutdated, refilled.isRefilledByOther { counts[prefix].duplicateQueries += 1 }
+        misses.forEach(of: refilled.hash) { other, miss in
+            let isOwn = miss.connection == frame.writer
+            if other == number {
+                miss.state = isOwn || isOutdated ? .closed : .claimed
+            } else if isOwn {
+                miss.state = miss.state == .claimed ? .closed : .repeated
+            }
+            if !isOutdated { miss.isRefilledByOther = true }
+        }
+    }
+
+    @inline(__always)
+    private func prefix(of key: UnsafeRawBufferPointer) -> Int? {
+        ignored?.index(of: key) == nil ? prefixes.index(of: key) : nil
+    }
+}
+
+extension ShardTable {
+    /// By observed prefix.
+    package func observedCounts() -> [String: ObservedCounts] {
+        var sums: [String: ObservedCounts] = [:]
+        withEach { shard in
+            shard.withObserver { observer in
+                for (prefix, counts) in observer.statistics { sums[prefix, default: ObservedCounts()].add(counts) }
+            }
+        }
+        return sums
+    }
+}

@@ -1,0 +1,81 @@
+import AdminServer
+import ClusterCore
+import Logging
+import NodeRuntime
+import Synchronization
+
+/// Finds the cache-aside prefixes that match no traffic, which usually means that a library prepends a prefix of its own.
+final class PrefixWatch: Sendable {
+    /// A prefix is reported when two checks in a row have found it unused.
+    private static let interval = Duration.seconds(30)
+    /// A cluster with fewer reads has no traffic to match.
+    private static let readsMin: UInt64 = 100
+
+    private let shared: SharedState
+    private let reported = Mutex<[String]>([])
+
+    init(shared: SharedState) {
+        self.shared = shared
+    }
+
+    /// For `henge status`.
+    var warnings: [String] {
+        var prefixes = reported.withLock { $0 }
+        if !prefixes.isEmpty { prefixes = unusedHere.filter { prefixes.contains($0) } }
+        guard !prefixes.isEmpty else { return [] }
+        return [
+            """
+            no miss or write has matched the cache-aside \(prefixes.count == 1 ? "prefix" : "prefixes") \
+            \(prefixes.map { "'\($0)'" }.joined(separator: ", ")): compare with the keys in 'henge top', since a \
+            library may prepend its own prefix, such as Django's ':1:'
+            """
+        ]
+    }
+
+    /// Checks until it is cancelled.
+    ///
+    /// - Parameter statistics: those of all live members; nil if one is silent. A prefix with few keys has few primaries.
+    func run(logger: Logger, statistics: () async -> [StatisticsReport]?) async {
+        var suspects: [String] = []
+        while true {
+            do { try await Task.sleep(for: Self.interval) } catch { return }
+            var unused = unusedHere
+            if !unused.isEmpty {
+                guard let reports = await statistics() else { continue }
+                unused = Self.unused(unused, in: reports)
+            }
+            let confirmed = unused.filter { suspects.contains($0) }
+            suspects = unused
+            let before = reported.withLock { exchange(&$0, with: confirmed) }
+            for prefix in confirmed where !before.contains(prefix) {
+                logger.warning(
+                    "no miss or write has matched a cache-aside prefix: compare it with the keys in 'henge top'",
+                    metadata: ["prefix": "\(prefix)"]
+                )
+            }
+        }
+    }
+
+    /// Those of the prefixes that no member has seen, if the cluster has had traffic.
+    static func unused(_ prefixes: [String], in reports: [StatisticsReport]) -> [String] {
+        var (reads, used) = (0 as UInt64, Set<String>())
+        for report in reports {
+            reads &+= report.hits &+ report.misses
+            if let gateways = report.gateways { reads &+= gateways.hits &+ gateways.misses }
+            used.formUnion(Self.used(report.cacheAside ?? [], report.observations ?? []))
+        }
+        return reads < readsMin ? [] : prefixes.filter { !used.contains($0) }
+    }
+
+    /// Release 0.4 does not count matches, so its prefixes count as used.
+    private static func used(_ protected: [CacheAsideReport], _ observed: [ObservationReport]) -> [String] {
+        protected.filter { $0.$matches != 0 }.map(\.prefix) + observed.filter { $0.matches > 0 }.map(\.prefix)
+    }
+
+    /// `*` is left out, because longer prefixes may take all of its keys.
+    private var unusedHere: [String] {
+        let (protected, observed) = (shared.cacheAsideReports, shared.observationReports)
+        let all = Set(protected.map(\.prefix) + observed.map(\.prefix))
+        return all.subtracting(Self.used(protected, observed) + [CacheAsideSettings.allKeys]).sorted()
+    }
+}
