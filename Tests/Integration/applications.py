@@ -96,9 +96,9 @@ class Thread:
     def is_querying(self) -> bool:
         return self._row is not None
 
-    def refill(self) -> int:
-        """Returns the value that the application goes on with."""
-        row, self._row = self._row, None
+    def refill(self, earlier_row: int | None = None) -> int:
+        """Returns the value that the application goes on with. `earlier_row` was loaded before the miss."""
+        row, self._row = self._row if earlier_row is None else earlier_row, None
         self.send(str(row))
         return int(self._receive().removeprefix("value "))
 
@@ -106,11 +106,11 @@ class Thread:
         value = self.begin(key)
         return self.refill() if value is None else value
 
-    def update(self, key: str) -> int:
-        """Commits, and repeats the delete until it is acknowledged. Returns the new value."""
+    def update(self, key: str, *, by_set: bool = False) -> int:
+        """Commits, and repeats the delete or set until it is acknowledged. Returns the new value."""
         value, is_over = self._database.update(key), support.deadline(PATIENCE_SECONDS)
         while True:
-            self.send(f"delete {key}")
+            self.send(f"set {key} {value}" if by_set else f"delete {key}")
             try:
                 self._receive()
                 return value
@@ -129,7 +129,10 @@ class Application:
 
 
 @contextlib.contextmanager
-def running(library: str, addresses: list[tuple[str, int]], thread_count: int) -> Iterator[Application]:
+def running(
+    library: str, addresses: list[tuple[str, int]], thread_count: int, *, listing_count: int = 0
+) -> Iterator[Application]:
+    """The last `listing_count` threads get all addresses as their server list."""
     with contextlib.ExitStack() as stack:
         directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="henge-application-")))
         listener = stack.enter_context(socket.create_server((nodes.HOST, 0), backlog=thread_count))
@@ -146,7 +149,8 @@ def running(library: str, addresses: list[tuple[str, int]], thread_count: int) -
             connection.settimeout(PATIENCE_SECONDS)
             thread = Thread(connection, application.database, directory / "log")
             stack.callback(thread.close)
-            thread.send(text_of(addresses[index % len(addresses)]))
+            servers = addresses if index >= thread_count - listing_count else [addresses[index % len(addresses)]]
+            thread.send(",".join(map(text_of, servers)))
             application.threads.append(thread)
         yield application
 

@@ -1,11 +1,16 @@
 <?php
 // fetch.py for PHP's Memcached: a process for each thread, and a new connection for each web request.
 
-function answer($test, string $address, string $verb, string $key): string
+function answer($test, string $address, string $verb, string $key, string $row = ''): string
 {
     $cache = new Memcached();
-    [$host, $port] = explode(':', $address);
-    $cache->addServer($host, (int) $port);
+    foreach (explode(',', $address) as $server) {
+        [$host, $port] = explode(':', $server);
+        $cache->addServer($host, (int) $port);
+    }
+    if ($verb === 'set') {
+        return $cache->set($key, $row) ? 'stored' : "error {$cache->getResultMessage()}";
+    }
     $value = $verb === 'fetch' ? $cache->get($key) : $cache->delete($key);
     if ($value === false && $cache->getResultCode() !== Memcached::RES_NOTFOUND) {
         return "error {$cache->getResultMessage()}";

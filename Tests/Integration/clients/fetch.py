@@ -6,8 +6,10 @@ Each thread connects to the test at 127.0.0.1:PORT, reads a line with the cache'
 
     fetch KEY     It answers `value VALUE`. After a miss it first sends `query`, reads the row, and stores that.
     delete KEY    It answers `deleted` once the cache has acknowledged the delete.
+    set KEY ROW   It answers `stored` once the cache has acknowledged the set. Only Django, Rails and PHP have it.
 
-Either is answered with `error TEXT` if the library reports a failure. The programs in other languages do the same.
+Each is answered with `error TEXT` if the library reports a failure. The programs in other languages do the same.
+Django, Rails and PHP also take several addresses, separated by commas.
 """
 
 from __future__ import annotations
@@ -64,6 +66,12 @@ class Django:
         finally:
             self.cache.close()
 
+    def set(self, key: str, row: bytes) -> None:
+        try:
+            self.cache.set(key, row)
+        finally:
+            self.cache.close()
+
 
 def serve(library: str, port: int, starting: threading.Lock) -> None:
     with socket.create_connection(("127.0.0.1", port)) as test, test.makefile("rb") as lines:
@@ -77,10 +85,13 @@ def serve(library: str, port: int, starting: threading.Lock) -> None:
             return lines.readline().strip()
 
         for line in lines:
-            verb, key = line.decode().split()
+            verb, key, *row = line.decode().split()
             try:
                 if verb == "fetch":
                     answer = b"value " + cache.fetch(key, query)
+                elif verb == "set":
+                    cache.set(key, row[0].encode())
+                    answer = b"stored"
                 else:
                     cache.delete(key)
                     answer = b"deleted"

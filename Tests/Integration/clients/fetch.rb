@@ -10,7 +10,9 @@ require 'active_support/notifications'
 
 library, port, count = ARGV
 options = library == 'rails-pool' ? { pool_size: 5, pool_timeout: 5 } : {}
-stores = Hash.new { |all, address| all[address] = ActiveSupport::Cache.lookup_store(:mem_cache_store, address, options.dup) }
+stores = Hash.new do |all, address|
+  all[address] = ActiveSupport::Cache.lookup_store(:mem_cache_store, *address.split(','), options.dup)
+end
 starting = Mutex.new
 Thread.abort_on_exception = true
 
@@ -20,13 +22,15 @@ threads = Array.new(Integer(count)) do
     address = test.gets.strip
     cache = starting.synchronize { stores[address] }
     while (line = test.gets)
-      verb, key = line.split
+      verb, key, row = line.split
       if verb == 'fetch'
         value = cache.fetch(key) do
           test.write("query\n")
           test.gets.strip
         end
         test.write("value #{value}\n")
+      elsif verb == 'set'
+        test.write(cache.write(key, row) ? "stored\n" : "error not stored\n")
       else
         cache.delete(key)
         test.write("deleted\n")
