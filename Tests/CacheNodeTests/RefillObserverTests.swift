@@ -18,9 +18,7 @@ private func run(_ steps: String, on rig: CacheAsideRig, key: String = "u:1") ->
 }
 
 private func makeRig(_ route: CacheAsideRoute, _ settings: CacheAsideSettings) -> CacheAsideRig {
-    let rig = CacheAsideRig(route, settings, version: .fourth)
-    rig.front.plane.begin(TestWorker.nodeGeneration(TestWorker.own))
-    return rig
+    CacheAsideRig(route, settings, version: .fourth)
 }
 
 extension CacheAsideRig {

@@ -134,6 +134,8 @@ CASES = [
     Case("aside-refill-1", ASIDE, HENGE, refills=True, goal=at_most(1.15)),
     Case("aside-3-get", ASIDE_3, Side("henge-3-r1"), goal=at_most(1.02)),
     Case("aside-3-refill", ASIDE_3, Side("henge-3-r1"), refills=True, goal=at_most(1.15)),
+    Case("observe-refill-1", Side("henge-observe"), HENGE, refills=True, goal=at_most(1.05)),
+    Case("observe-3-get", Side("henge-3-r1-observe"), Side("henge-3-r1"), goal=at_most(1.05)),
     Case("disk-get-1", Side("henge-disk"), HENGE, goal=at_most(1.02)),
 ]
 
@@ -228,6 +230,8 @@ DESCRIPTIONS = {
     "aside-refill-1": "misses and their refills with cache-aside, one in flight; beside a node without it",
     "aside-3-get": "hits with cache-aside, three nodes with one replica; beside the same without it",
     "aside-3-refill": "the same for misses and their refills",
+    "observe-refill-1": "misses and their refills in observe mode, one in flight; beside a node without it",
+    "observe-3-get": "hits in observe mode, three nodes with one replica; beside the same without it",
     "disk-get-1": "hits in the memory of a node with a disk tier, one in flight; beside a node without it",
 }
 

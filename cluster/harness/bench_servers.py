@@ -224,6 +224,17 @@ class HengeWithCacheAside(Henge):
         return self
 
 
+class ObservingHenge(Henge):
+    """Nodes that observe the refills of all keys."""
+
+    name = "henge in observe mode"
+
+    def __init__(self, program: str, numbers: Ports, **options: Any):
+        if not takes(program, "--cache-aside-observe"):
+            raise Skipped(f"{program} has no observe mode")
+        super().__init__(program, numbers, arguments=("--cache-aside-observe", "*"), **options)
+
+
 class HengeWithDisk(Henge):
     """Nodes with a disk tier of `size` each, in the directory for temporary files."""
 
@@ -500,6 +511,8 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "henge-tls": lambda program, numbers: HengeByTLS(program, numbers),
     "henge-unix": lambda program, numbers: HengeBySocket(program, numbers),
     "henge-tenant": lambda program, numbers: HengeWithTenant(program, numbers),
+    "henge-observe": lambda program, numbers: ObservingHenge(program, numbers),
+    "henge-3-r1-observe": lambda program, numbers: ObservingHenge(program, numbers, count=3, replicas=1),
     "henge-aside": lambda program, numbers: HengeWithCacheAside(program, numbers),
     "henge-3-r1-aside": lambda program, numbers: HengeWithCacheAside(program, numbers, count=3, replicas=1),
     "henge-disk": lambda program, numbers: HengeWithDisk(program, numbers, "1G"),
