@@ -16,9 +16,12 @@ import Testing
         #expect(page.text.isEmpty)
         var report = CacheAsideReport(prefix: "a\"")
         (report.refills, report.shortenedRefills, report.staleSets) = (1, 2, 3)
-        (report.unverifiedSets, report.queriesSaved, report.waitTimeouts) = (4, 5, 6)
+        (report.unverifiedSets, report.queriesSaved, report.waitTimeouts, report.heldSets) = (4, 5, 6, 7)
         page.add([report])
-        let names = ["refills", "shortened_refills", "stale_sets", "unverified_sets", "queries_saved", "wait_timeouts"]
+        let names = [
+            "refills", "shortened_refills", "stale_sets", "unverified_sets", "queries_saved", "wait_timeouts",
+            "held_sets",
+        ]
         let expected = zip(names, 1...).map { #"henge_cache_aside_\#($0)_total{prefix="a\""} \#($1)"# }
         #expect(page.text.split(separator: "\n").filter { !$0.hasPrefix("#") }.map(String.init) == expected)
     }

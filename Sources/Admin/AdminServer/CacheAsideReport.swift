@@ -23,6 +23,8 @@ package struct CacheAsideReport: Codable, Hashable, Sendable {
     /// Refills that were stored, and those of them that were stored for at most a second.
     @Reported package var refills: UInt64 = 0
     @Reported package var shortenedRefills: UInt64 = 0
+    /// Writes whose expiry time the hold-off has shortened.
+    @Reported package var heldSets: UInt64 = 0
     /// Refills that were stopped because their key was invalidated after the miss.
     @Reported package var staleSets: UInt64 = 0
     /// Writes that were stopped because that could not be ruled out.
@@ -40,6 +42,7 @@ package struct CacheAsideReport: Codable, Hashable, Sendable {
             matches &+= part.matches
             refills &+= part.refills
             shortenedRefills &+= part.shortenedRefills
+            heldSets &+= part.heldSets
             staleSets &+= part.staleSets
             unverifiedSets &+= part.unverifiedSets
             queriesSaved &+= part.queriesSaved

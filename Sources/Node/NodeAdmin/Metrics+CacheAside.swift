@@ -10,7 +10,7 @@ extension SharedState {
         return CacheAsideSettings.sorted(Array(counts.keys)).compactMap { prefix in
             guard let counts = counts[prefix] else { return nil }
             var report = CacheAsideReport(prefix: prefix)
-            report.matches = counts.matches
+            (report.matches, report.heldSets) = (counts.matches, counts.heldSets)
             (report.refills, report.shortenedRefills) = (counts.refills, counts.shortenedRefills)
             (report.staleSets, report.unverifiedSets) = (counts.staleSets, counts.unverifiedSets)
             (report.queriesSaved, report.waitTimeouts) = (counts.queriesSaved, counts.waitTimeouts)
@@ -52,6 +52,11 @@ extension Metrics.Page {
             "henge_cache_aside_wait_timeouts_total",
             "Reads that waited for another client's refill and missed, because it did not come in time.",
             \.waitTimeouts
+        )
+        add(
+            "henge_cache_aside_held_sets_total",
+            "Writes whose expiry time cache-aside.hold-off has shortened.",
+            \.heldSets
         )
     }
 

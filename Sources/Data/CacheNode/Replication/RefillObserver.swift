@@ -18,8 +18,6 @@ struct RefillObserver: ~Copyable {
 
     private var settings = CacheAsideSettings()
     private var prefixes = KeyPrefixes([])
-    /// The protected prefixes and the exceptions; nil without any.
-    private var ignored: KeyPrefixes?
     private var misses: ObservedMisses
     private let firstSlice: Int
     private var lastFlushes: SliceColumn<Flush>
@@ -38,9 +36,8 @@ struct RefillObserver: ~Copyable {
 
     mutating func adopt(_ settings: CacheAsideSettings) {
         guard exchange(&self.settings, with: settings) != settings else { return }
-        let (before, others) = (statistics, settings.prefixes + settings.exceptions)
-        prefixes = KeyPrefixes(settings.observed)
-        ignored = others.isEmpty ? nil : KeyPrefixes(others)
+        let before = statistics
+        prefixes = KeyPrefixes(settings.observed, except: settings.prefixes + settings.exceptions)
         counts = prefixes.names.map { before[$0] ?? ObservedCounts() }
         misses.removeAll()
     }
@@ -56,7 +53,7 @@ struct RefillObserver: ~Copyable {
 
     @inline(never)
     mutating func noteMiss(_ frame: RequestFrame, hash: UInt64, now: Instant) {
-        guard frame.verb != .inspect, let prefix = prefix(of: frame.key) else { return }
+        guard frame.verb != .inspect, let prefix = prefixes.index(of: frame.key) else { return }
         counts[prefix].misses += 1
         if misses.isFull, let oldest = misses.oldest {
             if oldest.state == .open { counts[Int(oldest.prefix)].droppedMisses += 1 }
@@ -70,7 +67,8 @@ struct RefillObserver: ~Copyable {
     ///   - isApplied: it has changed the store.
     @inline(never)
     mutating func noteWrite(_ frame: RequestFrame, hash: UInt64, isExpired: Bool, isApplied: Bool, now: Instant) {
-        guard isExpired || (frame.isCarriedOutOnce && frame.verb != .touch), let prefix = prefix(of: frame.key) else {
+        guard isExpired || (frame.isCarriedOutOnce && frame.verb != .touch), let prefix = prefixes.index(of: frame.key)
+        else {
             return
         }
         if frame.mayBeRefill, !isExpired, let number = match(hash, connection: frame.writer) {
@@ -130,11 +128,6 @@ struct RefillObserver: ~Copyable {
             }
             if !isOutdated { miss.isRefilledByOther = true }
         }
-    }
-
-    @inline(__always)
-    private func prefix(of key: UnsafeRawBufferPointer) -> Int? {
-        ignored?.index(of: key) == nil ? prefixes.index(of: key) : nil
     }
 }
 
