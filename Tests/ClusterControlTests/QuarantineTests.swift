@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test func `most other voters must agree, and their findings expire`() {
-        var (board, report) = (HealthBoard(), HealthReport())
+        var (board, report) = (HealthBoard(), SicknessReport())
         report.findings = [.init(node: nodes[0], evidence: evidence)]
         for sender in nodes[2...3] { board.note(report, from: sender, now: time(0)) }
         #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
@@ -73,7 +73,7 @@ import Testing
     }
 
     @Test func `a failing disk counts beside idle ones`() {
-        var (board, report) = (HealthBoard(), HealthReport())
+        var (board, report) = (HealthBoard(), SicknessReport())
         report.disk.isFailing = true
         board.note(report, from: nodes[0], now: time(0))
         #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
@@ -110,7 +110,13 @@ import Testing
 
     @Test func `the table quarantines one node at a time, and a snapshot keeps it`() throws {
         var (table, changed) = (SliceTable(sliceCount: 4), [Int]())
-        table.adopt(ClusterProfile(version: .fourth, id: 1, settings: ClusterSettings(replicas: 1, partition: .safe)))
+        table.adopt(
+            ClusterProfile(
+                version: .fourth,
+                id: 1,
+                settings: ClusterSettings(replicas: 1, partition: .safe, fenceDelayMilliseconds: 600)
+            )
+        )
         for node in nodes {
             table.apply(.quarantine(Quarantine(node: node, evidence: evidence)), at: 1, changed: &changed)
         }

@@ -464,9 +464,9 @@ final class GuardedMemory {
 }
 
 extension FrameSamples {
-    fileprivate static var health: HealthReport {
+    fileprivate static var health: SicknessReport {
         let node = NodeID(high: 1, low: 2)
-        var report = HealthReport()
+        var report = SicknessReport()
         report.suspect = node
         report.findings = [
             .init(node: node, evidence: nil), .init(node: node, evidence: SickEvidence(.pauses, percent: 88)),

@@ -27,7 +27,7 @@ package enum ControlMessage: Hashable, Sendable {
     case question(id: UInt64, target: String)
     case answer(id: UInt64, PeerAnswer)
     case healthProbe(HealthProbe)
-    case health(HealthReport)
+    case health(SicknessReport)
 }
 
 /// What an admin port answered.
@@ -425,7 +425,7 @@ extension ControlMessage {
         case .readRequest: self = .readRequest(try ReadRequest(&fields))
         case .readPermit: self = .readPermit(try ReadPermit(&fields))
         case .healthProbe: self = .healthProbe(try HealthProbe(&fields, padding: &reader))
-        case .health: self = .health(try HealthReport(&fields, list: &reader))
+        case .health: self = .health(try SicknessReport(&fields, list: &reader))
         case .question:
             let id = try fields.integer(UInt64.self)
             guard let target = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }

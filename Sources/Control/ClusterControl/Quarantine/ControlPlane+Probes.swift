@@ -38,7 +38,9 @@ extension ControlPlane {
         var members: [NodeID] = []
         if watchesHealth, log.isVoter {
             for (index, record) in presentMembers where index != PeerTable.ownIndex {
-                if record.id != quarantined, record.lifecycle == .joining || peers[index].isStopping {
+                if record.id != quarantined,
+                    record.lifecycle == .joining || peers[index].isStopping || peers.isRelayed(index)
+                {
                     peers.health.prober.forget(record.id)
                 } else if peers[index].isControlConnected || record.isLiving {
                     members.append(record.id)

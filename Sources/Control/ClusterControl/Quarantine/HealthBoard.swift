@@ -5,7 +5,7 @@ import PeerProtocol
 struct HealthBoard: Sendable {
     private struct Entry: Sendable {
         var sender: NodeID
-        var report: HealthReport
+        var report: SicknessReport
         var at: Instant
     }
 
@@ -26,21 +26,21 @@ struct HealthBoard: Sendable {
         lateAnswers.append((node, now))
     }
 
-    mutating func note(_ report: HealthReport, from sender: NodeID, now: Instant) {
+    mutating func note(_ report: SicknessReport, from sender: NodeID, now: Instant) {
         entries.removeAll { $0.sender == sender }
-        if report != HealthReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
+        if report != SicknessReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
     }
 
     /// Forgets what is outdated, and makes this node's report. Nil unless that is to be sent now.
     mutating func report(
         of own: NodeID,
-        findings: [HealthReport.Finding],
+        findings: [SicknessReport.Finding],
         disk: DiskEvidence,
         now: Instant
-    ) -> HealthReport? {
+    ) -> SicknessReport? {
         entries.removeAll { now.milliseconds(since: $0.at) >= Self.validMilliseconds }
         lateAnswers.removeAll { now.milliseconds(since: $0.at) >= Self.suspicionMilliseconds }
-        var report = HealthReport()
+        var report = SicknessReport()
         report.suspect = Self.ranked(lateAnswers.map(\.node)).first
         report.findings = findings
         report.disk = disk
@@ -49,7 +49,7 @@ struct HealthBoard: Sendable {
             findings.map(\.node) != (last?.report.findings ?? []).map(\.node)
             || (report.suspect != nil && last?.report.suspect == nil)
         let isDue = last.map { now.milliseconds(since: $0.at) >= Self.repeatMilliseconds } ?? true
-        guard isNews || (isDue && report != HealthReport()) else { return nil }
+        guard isNews || (isDue && report != SicknessReport()) else { return nil }
         note(report, from: own, now: now)
         return report
     }
@@ -81,7 +81,7 @@ struct HealthBoard: Sendable {
         voters.count(where: { $0 != node }) / 2 + 1
     }
 
-    private func findings(about node: NodeID, _ voters: [NodeID]) -> [HealthReport.Finding] {
+    private func findings(about node: NodeID, _ voters: [NodeID]) -> [SicknessReport.Finding] {
         entries.compactMap { entry in
             voters.contains(entry.sender) ? entry.report.findings.first(where: { $0.node == node }) : nil
         }

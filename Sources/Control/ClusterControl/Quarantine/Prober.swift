@@ -81,8 +81,8 @@ struct Prober: Sendable {
     }
 
     /// - Parameter compares: false only in the simulator's control.
-    func findings(quarantined: NodeID?, compares: Bool = true, now: Instant) -> [HealthReport.Finding] {
-        targets.compactMap { node -> HealthReport.Finding? in
+    func findings(quarantined: NodeID?, compares: Bool = true, now: Instant) -> [SicknessReport.Finding] {
+        targets.compactMap { node -> SicknessReport.Finding? in
             guard let history = histories[node] else { return nil }
             if node == quarantined { return history.passes(now: now) ? .init(node: node, evidence: nil) : nil }
             let others = histories.filter { $0.key != node && $0.key != quarantined && $0.value.isReference(now: now) }

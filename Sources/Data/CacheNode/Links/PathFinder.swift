@@ -1,4 +1,5 @@
 package import ClusterCore
+import PeerProtocol
 
 // Routing around a broken link, after Nifty (Alfatafta et al., OSDI 2020).
 //
@@ -11,7 +12,7 @@ package import ClusterCore
 /// A test of one path: a new connection on which the target echoes a payload.
 package struct PathProbe: Hashable, Sendable {
     /// More than a jumbo frame, and within TCP's initial window.
-    package static let payloadBytes = 10_000
+    package static let payloadBytes = HealthProbe.fullSizeBytes
 
     package var target: Topology.Peer
     /// Nil for the direct path.

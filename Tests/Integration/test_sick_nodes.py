@@ -1,0 +1,113 @@
+"""A node that runs badly is quarantined and returns, without a stale value or a lost item. Other faults quarantine nobody."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator
+
+import support
+from harness import load, workload
+from harness.network import NetworkCluster
+from harness.nodes import Cluster, http_get, poll
+from harness.periodic import periodically
+from support import NetworkTest, reports
+
+HEALTHY, SICK = ["n1", "n2"], "n3"
+BEGUN, ENDED = "a sick node was quarantined", "a quarantine has ended"
+PATIENCE_SECONDS = 60.0
+# Well below a pause of the sick node and a retransmission timeout.
+SLOW_SECONDS = 0.09
+
+
+def log(cluster: Cluster) -> str:
+    return cluster.log_tail("n1", 10_000)
+
+
+def stutter(cluster: Cluster) -> contextlib.AbstractContextManager[None]:
+    def pause() -> None:
+        cluster.pause(SICK)
+        time.sleep(0.35)
+        cluster.resume(SICK)
+
+    return periodically(0.05, pause)
+
+
+@contextlib.contextmanager
+def bad_network(cluster: NetworkCluster, names: list[str], **rule: float) -> Iterator[None]:
+    """The rule applies to all packets to these nodes."""
+    cluster.network.set([*HEALTHY, SICK], names, **rule)
+    try:
+        yield
+    finally:
+        cluster.network.heal()
+
+
+class SickNodeTest(NetworkTest):
+    @contextlib.contextmanager
+    def loaded(self, cluster: Cluster) -> Iterator[load.Load]:
+        """Clients use the healthy nodes meanwhile. Afterwards every node must return every item."""
+        checker, keys = self.filled(cluster, 2_000)
+        addresses, sizes = self.addresses(cluster, *HEALTHY), workload.Uniform(100, 4_000)
+        with load.Load(addresses, keys, checker, seed=support.seed, pause=0.01, sizes=sizes) as running:
+            yield running
+            cluster.wait_ready()
+            cluster.wait_settled()
+        self.assertEqual(running.broken, [])
+        self.assertEqual(load.sweep(checker, self.addresses(cluster), keys).errors, 0)
+        self.assert_true_to(checker, cluster)
+
+    def quarantine(self, cluster: Cluster, fault: contextlib.AbstractContextManager[None], evidence: str) -> None:
+        def is_fast() -> bool:
+            running.take_longest()
+            running.progress(300)
+            return running.take_longest() < SLOW_SECONDS
+
+        with self.loaded(cluster) as running:
+            with fault:
+                began = time.monotonic()
+                until = began + PATIENCE_SECONDS
+                poll("the quarantine", until, lambda: BEGUN in log(cluster))
+                reports.append(f"quarantined after {time.monotonic() - began:.1f} s")
+                self.assertRegex(log(cluster), f"{BEGUN}.*{evidence}")
+                poll("fast answers", until, is_fast)
+                poll("/readyz fails", until, lambda: http_get(cluster.node(SICK).admin, "/readyz")[0] == 503)
+                self.assertNotIn(ENDED, log(cluster))
+            poll("the return", time.monotonic() + PATIENCE_SECONDS, lambda: ENDED in log(cluster))
+        self.assertEqual(log(cluster).count(BEGUN), 1)
+
+    @support.long
+    def test_a_node_that_stutters(self) -> None:
+        cluster = self.cluster()
+        self.quarantine(cluster, stutter(cluster), "was paused")
+
+    @support.long
+    def test_a_node_that_loses_packets(self) -> None:
+        cluster = self.cluster()
+        self.quarantine(cluster, bad_network(cluster, [SICK], loss=0.05), "packet loss")
+
+    @support.long
+    def test_a_node_that_loses_large_packets(self) -> None:
+        cluster = self.cluster()
+        self.quarantine(cluster, bad_network(cluster, [SICK], bytes_max=1_200), "large packets")
+
+    @support.long
+    def test_distance_and_loss_at_all_nodes_quarantine_nobody(self) -> None:
+        cluster = self.cluster()
+        with self.loaded(cluster):
+            for names, rule in (([SICK], {"delay": 0.04}), ([*HEALTHY, SICK], {"loss": 0.03})):
+                with bad_network(cluster, names, **rule):
+                    time.sleep(12)
+        self.assertNotIn(BEGUN, log(cluster))
+
+    @support.long
+    def test_with_the_setting_off_status_only_warns(self) -> None:
+        cluster = self.cluster(start=False)
+        for node in cluster.nodes:
+            node.arguments = (*node.arguments, "--quarantine", "false")
+        cluster.start_all()
+        cluster.wait_ready()
+        with self.loaded(cluster), stutter(cluster):
+            until = time.monotonic() + PATIENCE_SECONDS
+            poll("the warning", until, lambda: "cluster.quarantine is false" in str(cluster.status("n1")), 0.5)
+        self.assertNotIn(BEGUN, log(cluster))
