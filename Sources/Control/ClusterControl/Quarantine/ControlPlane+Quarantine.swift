@@ -68,6 +68,9 @@ extension ControlPlane {
                 let works = record.isLiving && !peer.isStopping && log.table.slot(of: peer.nodeGeneration) != nil
                 // A node that joins during a quarantine adds tolerance. Before one, it may lack what the sick node has.
                 if works, record.lifecycle == .up || node == quarantinedNode { healthy += 1 } else { failed += 1 }
+            } else if !record.isLiving, log.appliedVoters.contains(record.id) {
+                // No member could take its vote.
+                failed += 1
             }
         }
         return failed < replicas && healthy > 0 ? nil : "another failure has used up the failure tolerance"
