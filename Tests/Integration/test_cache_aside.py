@@ -206,12 +206,14 @@ class RequestTest(CacheAsideTest):
         for is_outdated in (True, False):
             first, updater, _ = self.clients(self.nodes)
             self.assertIsNone(first.get(key := new_key()))
+            if is_outdated:
+                # The refill of a reader from before the delete could expire before the others have read it.
+                updater.delete(key)
             with self.without_waiting():
                 for reader in readers:
                     reader.send_get(key)
                 self.assertTrue(all(reader.is_silent(SILENCE_SECONDS / 5) for reader in readers))
                 if is_outdated:
-                    updater.delete(key)
                     first.store(key, b"old")
                 else:
                     first.close()

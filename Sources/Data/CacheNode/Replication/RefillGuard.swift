@@ -146,7 +146,10 @@ struct RefillGuard: ~Copyable {
         guard let holdOff, !operation.isExpired else { return true }
         if operation.storesWholeValue {
             let limit = holdOff.expiry(isRefill: frame.cacheAside.isWrite && frame.bound != 0, turn.now)
-            if let limit, operation.expire(by: limit) { counts[prefix].heldSets += 1 }
+            guard let limit else { return true }
+            if operation.expire(by: limit) { counts[prefix].heldSets += 1 }
+            // See `admitRefill`.
+            if isClockAhead, !holdOff.isAssumed, frame.mayBeRefill { return Self.stop(&operation, rules) }
         } else if rules.holdOffsResistTouches, holdOff.mayHaveSet(expiry: itemExpiry, turn.now) {
             operation.expire(by: itemExpiry)
         }
@@ -186,11 +189,15 @@ struct RefillGuard: ~Copyable {
         var answer = isMatched ? isInvalidated(key, since: frame.bound) : isInvalidatedInWindow(key, now: now)
         var isShortened = false
         if answer == .no, isMatched {
+            let doubts = frame.cacheAside == .refillInDoubt && rules.shortensOverlappedRefills
+            let recent = doubts ? isInvalidatedInWindow(key, now: now) : Invalidations.Answer.no
             let isRaced = detectRace(frame, key, now: now)
-            isShortened = isRaced || mayBeSwapped(frame, key, now: now)
+            let isSuspect = isRaced || recent == .yes || mayBeSwapped(frame, key)
+            isShortened = isSuspect || recent == .unknown
+            // One second by this node's time would be more at a replica that takes over. An unknown past is not enough,
+            // because after a start of all nodes every key has one.
+            if isSuspect, isClockAhead { answer = .unknown }
         }
-        // One second by this node's time would be more at a replica that takes over.
-        if isShortened, isClockAhead { answer = .unknown }
         let isAdmitted = answer == .no || !rules.dropsOutdatedRefills
         defer { if frame.verb == .set { markSet(frame, key, isAdmitted: isAdmitted, now: now) } }
         guard isAdmitted else {
@@ -285,10 +292,9 @@ struct RefillGuard: ~Copyable {
     }
 
     /// Whether the refill may belong to an older miss that is outdated: two threads of a pool can swap their connections.
-    private func mayBeSwapped(_ frame: RequestFrame, _ key: Key, now: UInt64) -> Bool {
-        guard rules.shortensOverlappedRefills else { return false }
-        if frame.oldestBound != frame.bound, isInvalidated(key, since: frame.oldestBound) != .no { return true }
-        return frame.cacheAside == .refillInDoubt && isInvalidatedInWindow(key, now: now) != .no
+    private func mayBeSwapped(_ frame: RequestFrame, _ key: Key) -> Bool {
+        rules.shortensOverlappedRefills && frame.oldestBound != frame.bound
+            && isInvalidated(key, since: frame.oldestBound) != .no
     }
 
     private func isInvalidated(_ key: Key, since bound: UInt64) -> Invalidations.Answer {
@@ -302,8 +308,8 @@ struct RefillGuard: ~Copyable {
 
     private func isInvalidatedInWindow(_ key: Key, now: UInt64) -> Invalidations.Answer {
         let stamp = Self.stamp(settings.windowMilliseconds, before: now)
-        guard invalidations.isKnown(since: stamp, key.local) else { return .unknown }
-        return invalidations.isInvalidated(key.hash, key.local, tenant: key.tenant, after: stamp)
+        let answer = invalidations.isInvalidated(key.hash, key.local, tenant: key.tenant, after: stamp)
+        return answer == .no && !invalidations.isKnown(since: stamp, key.local) ? .unknown : answer
     }
 
     private mutating func compareFlush(_ key: Key, now: UInt64) {
