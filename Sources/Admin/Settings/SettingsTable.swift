@@ -586,7 +586,7 @@ package enum SettingsTable {
             roles: [.node, .gateway],
             help: """
                 maximum number of misses of cache-aside keys that this process remembers until their refills, 1024 to \
-                16777216, at 52 bytes each; when more are open, some refills are not stored
+                16777216, at 54 bytes each; when more are open, some refills are not stored
                 """
         ),
     ]
