@@ -88,8 +88,8 @@ import Testing
     }
 
     /// Both nodes have the first key, on disk.
-    private func inSync() throws -> TestCluster {
-        let cluster = try TestCluster.pulling(hasDisks: true)
+    private func inSync(version: ClusterVersion = .newest) throws -> TestCluster {
+        let cluster = try TestCluster.pulling(hasDisks: true, version: version)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
         for index in 0..<2 {
@@ -112,8 +112,8 @@ import Testing
     }
 
     @Test(arguments: [0, 1])
-    func `an unreadable item leaves both nodes if it is the primary's, and else is sent again`(node: Int) throws {
-        let cluster = try inSync()
+    func `at version 3 a primary's unreadable item leaves both nodes, and a replica's returns`(node: Int) throws {
+        let cluster = try inSync(version: .third)
         #expect(cluster.withRecord(0, keys[0]) { cluster.request(0, .get, keys[0]) } == .done(.hit, Array("a".utf8)))
         let item = try #require(cluster.look(node) { $0.diskItem(hash: KeyHash.hash(keys[0]), now: cluster.now) })
         cluster.change(node) { shard, _ in shard.discard(unreadable: item, now: cluster.now) }

@@ -7,6 +7,7 @@ import os
 import pathlib
 import random
 import re
+import resource
 import subprocess
 import time
 
@@ -77,7 +78,8 @@ class DamageTest(DiskTierTest):
         return bytes(flipped)
 
     def survive(self, count: int, damage: Damage, moment: Moment) -> None:
-        cluster = self.tiered(count, forced=True)
+        # The damaged node has to go on serving from its disk.
+        cluster = self.tiered(count, SMALL_DISK, "--quarantine", "false", forced=True)
         node, items = cluster.node("n1"), Items(cluster, ITEM_COUNT)
         file = disk.file(node)
         items.write()
@@ -154,6 +156,54 @@ class DamageTest(DiskTierTest):
     @support.long
     def test_damage_under_a_killed_member_gives_no_wrong_value(self) -> None:
         self.survive_each(3, Moment.KILLED)
+
+
+class OneBadDiskTest(DiskTierTest):
+    """One disk of three fails. That costs no more items than a crash of its node, which costs none."""
+
+    def limit_file(self, cluster: Cluster, size: int) -> None:
+        """Writes of n3 beyond that offset of any file fail."""
+        resource.prlimit(cluster.node("n3").process.pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
+
+    def assert_survives_kill(self, cluster: Cluster, items: Items, name: str) -> None:
+        self.assertGreater(disk.cluster_total(cluster, "henge_disk_lost_items_total", "n3"), 0)
+        cluster.kill(name)
+        self.assert_all_right(cluster, items)
+
+    @support.long
+    def test_failing_writes_cost_no_item_and_the_node_is_quarantined(self) -> None:
+        cluster = self.tiered(3, "256M")
+        self.limit_file(cluster, 4 << 20)
+        items = Items(cluster, 5_000)
+        items.write()
+        self.assert_all_right(cluster, items)
+        self.wait_warning(cluster, "n3 is quarantined")
+        self.assert_survives_kill(cluster, items, "n3")
+
+    @support.long
+    def test_failing_reads_cost_no_item(self) -> None:
+        cluster = self.tiered(3, "256M")
+        items = Items(cluster, 5_000)
+        items.write()
+        self.limit_file(cluster, 4 << 20)
+        os.truncate(disk.file(cluster.node("n3")), 4096)
+        self.assert_all_right(cluster, items)
+        self.assert_survives_kill(cluster, items, "n3")
+
+    @support.long
+    def test_a_disk_that_recovers_gets_its_items_back_unasked(self) -> None:
+        cluster = self.tiered(3, "256M", "--quarantine", "false")
+        self.limit_file(cluster, 4 << 20)
+        items = Items(cluster, 5_000)
+        items.write()
+        self.limit_file(cluster, resource.RLIM_INFINITY)
+
+        def is_repaired() -> bool:
+            metrics = cluster.metrics("n3")
+            return metrics["henge_disk_repaired_items_total"] == metrics["henge_disk_lost_items_total"]
+
+        nodes.poll("the repairs", time.monotonic() + 30, is_repaired)
+        self.assert_survives_kill(cluster, items, "n2")
 
 
 class FileSystemTest(DiskTierTest):

@@ -47,17 +47,17 @@ extension ClusterCondition {
         switch problem {
         case .failedWrites:
             """
-            writes to the disk tier fail on \(names), so items are evicted instead: look for the error in the node's \
+            writes to the disk tier fail on \(names), so items lose their copy there: look for the error in the node's \
             log, then free space on the file system or replace the disk
             """
         case .stalledWrites:
             """
-            the disk tier has stalled on \(names): a write took over a second, so items are evicted instead: check the \
-            disk and its other users, or drain the node
+            the disk tier has stalled on \(names): a write took over a second, so items lose their copy there: check \
+            the disk and its other users, or drain the node
             """
         case .unreadableRecords:
             """
-            the disk tier on \(names) had unreadable records in the last minute, which cause misses: check the kernel's \
+            the disk tier on \(names) had unreadable records in the last minute: check the kernel's \
             log and that nothing else changes the file, and replace the disk if this continues
             """
         case .slowReads:

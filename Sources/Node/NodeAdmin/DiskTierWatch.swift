@@ -75,17 +75,17 @@ struct DiskTierWatch {
         switch problem {
         case .failedWrites:
             (
-                "writes to the disk tier fail, so items are evicted instead: free space or replace the disk",
+                "writes to the disk tier fail, so items lose their copy here: free space or replace the disk",
                 "writes to the disk tier succeed again"
             )
         case .stalledWrites:
             (
-                "the disk tier has stalled, so items are evicted instead: check the disk and its other users",
+                "the disk tier has stalled, so items lose their copy here: check the disk and its other users",
                 "the disk tier no longer stalls"
             )
         case .unreadableRecords:
             (
-                "the disk tier has unreadable records, which cause misses: check the disk and what changes the file",
+                "the disk tier has unreadable records: check the disk and what changes the file",
                 "the disk tier has had no unreadable record for a minute"
             )
         case .slowReads:

@@ -61,7 +61,7 @@ final class DiskEventLog: Sendable {
             guard let count = writeErrors.withLock({ $0.count(now: SystemClock.monotonic()) }) else { return }
             let isFull = [ENOSPC, EDQUOT, EFBIG].contains(error.code)
             logger.warning(
-                "cannot write to the disk tier; while that lasts, items are evicted instead",
+                "cannot write to the disk tier; while that lasts, items lose their copy here",
                 metadata: metadata(
                     error,
                     count: count,
