@@ -54,6 +54,7 @@ ESSENTIALS = {
     "HengeDiskTierUnreadable": (r"n1\s+had\s+unreadable", r"items_total [1-9]", r"disk\.path.*/mnt/ssd/henge"),
     "HengeDiskTierThrottles": (r"(requests|entries)_total [1-9]", r"^n1 .*M/\d+M$", r"\d[KM] +report$"),
     "HengeDiskTierWears": (r'"demotion"} [1-9]', r"\d[KM] +report$", r"disk\.write-budget"),
+    "HengeNodeSick": (r"^n3 +up quarantined", r"quarantined +n3 +it has", r"^impairment: n3 is quarantined"),
     "HengeStandsStill": (r"paused for \d+ ms", r"^n1 .* up .*%", r"^after +at risk"),
     "HengeCertificateExpires": (r"/etc/henge/cache\.pem", r"notAfter=", r"expiry_seconds \d{10}"),
 }
@@ -256,15 +257,15 @@ class NetworkFaultTest(FaultTest, NetworkTest):
 
 
 class DiskTierFaultTest(FaultTest):
-    """The disk of n1 is slowed down or broken by `faulty_writes.c`."""
+    """One disk is slowed down or broken by `faulty_writes.c`."""
 
-    def watch_tiers(self) -> Node:
+    def watch_tiers(self, name: str = "n1", quarantine: str = "false") -> Node:
         cluster = self.watch(3, start=False, memory="32M")
         library = clocks.build(cluster.directory, pathlib.Path(__file__).resolve().with_name("faulty_writes.c"))
         for node in cluster.nodes:
-            disk.add(node, "512M", *disk.PATIENT)
+            disk.add(node, "512M", *disk.PATIENT, "--quarantine", quarantine)
         self.delay_writes(0)
-        node = cluster.node("n1")
+        node = cluster.node(name)
         node.environment |= {"LD_PRELOAD": str(library), "WRITE_DELAY_FILE": str(cluster.directory / "write-delay")}
         self.start("n1", "n2", "n3")
         return node
@@ -286,6 +287,15 @@ class DiskTierFaultTest(FaultTest):
             self.delay_writes(-1)
             self.follow("HengeDiskTierErrors")
             self.delay_writes(0)
+        self.assert_alerts_end()
+
+    @support.long
+    def test_runbook_of_a_node_that_is_quarantined_for_its_disk(self) -> None:
+        self.watch_tiers("n3", quarantine="true")
+        self.delay_writes(-1)
+        with flood(self.watched.node("n1")):
+            self.follow("HengeNodeSick")
+        self.delay_writes(0)
         self.assert_alerts_end()
 
     @support.long

@@ -346,6 +346,17 @@ groups:
           summary: "the process of {{ $labels.node }} in {{ $labels.cluster }} is pausing repeatedly"
           runbook_url: file:///usr/share/henge/runbooks/HengeStandsStill.md
 
+      # The range bridges the gaps of a node that returns and relapses.
+      - alert: HengeNodeSick
+        expr: |
+          max by (job, cluster, member, cause) (
+            max_over_time(henge_member_impaired[2m]) * on (job, instance) group_left (cluster) henge_node_info) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} in {{ $labels.cluster }} or a link to it is sick: {{ $labels.cause }}"
+          runbook_url: file:///usr/share/henge/runbooks/HengeNodeSick.md
+
       - alert: HengeCertificateExpires
         expr: |
           (henge_tls_certificate_expiry_seconds - time())

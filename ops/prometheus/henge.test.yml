@@ -557,6 +557,23 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierStalled.md
       - {alertname: HengeDiskTierStalled, eval_time: 75m}
 
+  - name: HengeNodeSick for a lasting fault, but not for a short one
+    interval: 1m
+    input_series:
+      - *n1
+      - series: 'henge_member_impaired{job="henge", instance="a", member="n3", state="quarantined", cause="pauses"}'
+        values: 1 stale _x8 1x10 stale
+    alert_rule_test:
+      - {alertname: HengeNodeSick, eval_time: 6m}
+      - alertname: HengeNodeSick
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, member: n3, cause: pauses}
+            exp_annotations:
+              summary: "n3 in shop or a link to it is sick: pauses"
+              runbook_url: file:///usr/share/henge/runbooks/HengeNodeSick.md
+      - {alertname: HengeNodeSick, eval_time: 25m}
+
   - name: HengeDiskTierUnreadable for a single record
     interval: 1m
     input_series:

@@ -259,6 +259,9 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     package var stopped: Bool?
     /// Nil without a disk tier.
     package var diskTier: DiskTierStatus?
+    /// `sick`, `quarantined` or `relayed`, and why; both nil for a healthy member.
+    package var impairment: String?
+    package var evidence: String?
 
     package init(
         name: String,

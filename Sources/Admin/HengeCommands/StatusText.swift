@@ -147,7 +147,7 @@ struct StatusText {
         if member.lifecycle == .left { return .faint }
         if member.stopped == true { return .cyan }
         switch member.liveness {
-        case .alive: return member.diskTier?.isImpaired == true ? .yellow : member.isUp ? nil : .cyan
+        case .alive: return member.isImpaired ? .yellow : member.isUp ? nil : .cyan
         case .down: return .red
         default: return .yellow
         }
@@ -180,7 +180,7 @@ struct StatusText {
         if member.stopped == true { return "stopped, expected back" }
         guard member.liveness == .alive || member.lifecycle == .left else { return member.liveness.rawValue }
         let state = member.$weight == 0 && member.lifecycle == .up ? "witness" : member.lifecycle.rawValue
-        return state + (member.damped ? " damped" : "")
+        return state + (member.damped ? " damped" : "") + (member.impairment.map { " " + $0 } ?? "")
     }
 
     private static func rebalancePauseText(_ brake: RebalancePauseStatus) -> String {
@@ -204,11 +204,13 @@ extension MemberStatus {
     /// Whether it has arrived, lives, and is to stay.
     var isUp: Bool { lifecycle == .up && liveness == .alive && stopped != true }
 
+    var isImpaired: Bool { impairment != nil || diskTier?.isImpaired == true }
+
     /// Orders short lists: 2 for a fault, 1 for a planned change, and otherwise 0.
     var urgency: Int {
         if lifecycle == .left { return 0 }
         if stopped == true { return 1 }
-        if liveness != .alive || damped || diskFailed || diskTier?.isImpaired == true { return 2 }
+        if liveness != .alive || damped || diskFailed || isImpaired { return 2 }
         return isUp ? 0 : 1
     }
 }

@@ -65,6 +65,8 @@ package enum MembershipEvent: Hashable, Sendable {
     case stopped(name: String)
     case drainBegan(name: String, task: String, by: String)
     case drainEnded(name: String, task: String, result: String)
+    /// A member has begun or ceased to be sick, quarantined or reached through a relay.
+    case impairment(Kind, name: String, evidence: String?)
 }
 
 extension MembershipEvent {
@@ -93,6 +95,12 @@ extension MembershipEvent {
         case stopped
         case drainBegan = "drain-began"
         case drainEnded = "drain-ended"
+        case sick
+        case sickEnded = "sick-ended"
+        case quarantined
+        case quarantineEnded = "quarantine-ended"
+        case relayed
+        case relayEnded = "relay-ended"
     }
 
     package var kind: Kind {
@@ -120,6 +128,7 @@ extension MembershipEvent {
         case .stopped: .stopped
         case .drainBegan: .drainBegan
         case .drainEnded: .drainEnded
+        case .impairment(let kind, _, _): kind
         }
     }
 }

@@ -8,11 +8,14 @@ extension ClusterCondition {
     /// Those that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
-            + diskTierWarnings + requestWarnings + descriptorWarnings + strangerWarnings
+            + diskTierWarnings + capacityWarnings + requestWarnings + descriptorWarnings + strangerWarnings
     }
 
     /// The live members whose files or settings differ from this node's. `doctor` has findings for them instead.
     package var differingMembers: [Member] { members.filter { $0.isLiving && !$0.differingGroups.isEmpty } }
+
+    /// `doctor` has findings for these instead.
+    package var impairmentWarnings: [String] { impairments.map(\.warning) }
 
     package var differenceWarnings: [String] {
         func names(where isOfKind: (CommonSettings.Group) -> Bool) -> String? {

@@ -72,6 +72,7 @@ package struct ClusterCondition: Hashable, Sendable {
         /// In which files and settings it differs from this node.
         var differingGroups: [CommonSettings.Group] = []
         var diskTier: DiskTierReport?
+        var capacity = Capacity()
     }
 
     /// After a stop of all nodes: the absent ones whose saved stores are waited for, and for how much longer.
@@ -117,6 +118,8 @@ package struct ClusterCondition: Hashable, Sendable {
     package var isZoneExpected = false
     /// The cluster version is too low for disk tiers to take items.
     var isBelowDiskTierVersion = false
+    /// Sick members first, then broken links.
+    package var impairments: [Impairment] = []
 
     package init(members: [Member], votes: Int) {
         self.members = members
@@ -162,15 +165,23 @@ package struct ClusterCondition: Hashable, Sendable {
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
         if isTight { return atRisk }
         if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices are rebalancing or resyncing") }
-        let sentence = (absent.isEmpty ? "healthy; " : "fully replicated; ") + failureTolerance
+        let sentence = (absent.isEmpty && impairments.isEmpty ? "healthy; " : "fully replicated; ") + failureTolerance
         return ClusterHealth(level: .ok, sentence: sentence, reason: trouble, advice: recall)
     }
 
     /// Who is away, and not by anybody's plan.
     private var missing: [Member] { absent.filter { $0.expectedMilliseconds == nil } }
 
+    /// A sick member, unless a failure is more urgent. It may look cut off, which is then only a symptom.
+    private var sickness: Impairment? {
+        impairments.first { sick in
+            sick.state != .relayed && missing.allSatisfy { $0.name == sick.member && $0.isCutOff }
+        }
+    }
+
     /// What has gone wrong with members.
     var trouble: String? {
+        if let sickness { return sickness.sentence }
         let broken = members.filter(\.hasDiskFailed)
         return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk on \(Self.list(broken)) has failed")
     }
@@ -212,6 +223,7 @@ package struct ClusterCondition: Hashable, Sendable {
 
     /// What to do about who is missing.
     var recall: String? {
+        if let sickness { return sickness.remedy }
         if missing.contains(where: \.isCutOff) {
             let names = Self.list(missing.filter(\.isCutOff))
             return "open the cluster port (TCP, both directions) between this node and \(names), or restart \(names)"

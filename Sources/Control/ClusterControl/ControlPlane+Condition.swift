@@ -42,6 +42,11 @@ extension ControlPlane {
             member.problems = peer.report.diagnostics?.problems ?? []
             member.isShortOfDescriptors = peer.report.diagnostics?.isShortOfDescriptors ?? false
             member.diskTier = peer.report.diskTier
+            member.capacity = ClusterCondition.Capacity(
+                bytes: UInt64(record.memoryBytes) &+ UInt64(peer.report.diskTier?.sizeBytes ?? 0),
+                usedBytes: peer.report.storedBytes,
+                slices: peer.report.storedSlices
+            )
             member.isStuckJoining =
                 record.lifecycle == .joining && !member.isStopping && peer.report.storedSlices == 0
                 && now.instant.milliseconds(since: peers.changedAt) >= Self.joinMilliseconds
@@ -73,6 +78,7 @@ extension ControlPlane {
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
         condition.replicas = replicas
+        condition.impairments = impairments(now: now.instant)
         let differences = settingsDifferences.filter { !isJustUnlocked($0.settings, now: now.instant) }
         condition.settingsWarnings = differences.map {
             """

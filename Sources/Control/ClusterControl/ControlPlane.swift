@@ -46,6 +46,8 @@ package struct ControlPlane: ~Copyable {
     private(set) var replication = ReplicationLink()
     private(set) var outcome = Outcomes()
     private(set) var journal: MembershipJournal
+    /// Those whose start the journal has, but not their end.
+    private var notedImpairments: [Impairment] = []
     /// Of `configuration.changeable`.
     private(set) var commonDigests: [UInt16]?
     /// For the slices that a starting node waits for.
@@ -244,6 +246,7 @@ package struct ControlPlane: ~Copyable {
         if reporting.mayRun(at: call.now.instant) {
             reporting.repeats(after: configuration.reportMilliseconds, from: call.now.instant)
             reportIfDue(&call.turn)
+            noteImpairments(&call)
         }
         if let checker = requests.checker, checker.nextRound <= call.now.instant { advanceDoctorCheck(&call) }
         if ticking.mayRun(at: call.now.instant) {
@@ -257,6 +260,12 @@ package struct ControlPlane: ~Copyable {
         advanceHealth(&call)
         advanceLog(&call)
         publishIfDue(&call)
+    }
+
+    private mutating func noteImpairments(_ call: inout ControlCall) {
+        let present = impairments(now: call.now.instant)
+        for event in Impairment.events(from: notedImpairments, to: present) { note(event, &call) }
+        notedImpairments = present
     }
 
     /// Clients may wait for each step of a stop, and few nodes stop at a time.

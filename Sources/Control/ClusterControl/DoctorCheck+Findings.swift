@@ -16,6 +16,8 @@ package struct DoctorFinding: Hashable, Sendable {
         case key
         case seed
         case disk
+        /// A member is sick or quarantined, or is reached through a relay.
+        case impairment
         /// Clients are not served.
         case service
     }
@@ -117,6 +119,9 @@ extension DoctorCheck {
                 restart is needed
                 """
             found.append(DoctorFinding(check: .disk, member: member.name, text: text))
+        }
+        for impairment in condition?.impairments ?? [] {
+            found.append(DoctorFinding(check: .impairment, member: impairment.member, text: impairment.warning))
         }
         return (outage(beside: found).map { [$0] } ?? []) + found
     }

@@ -78,7 +78,7 @@ package final class Administration: NodeAdministration {
         let (snapshot, condition) = await node.judgedSnapshot()
         let newsSince = SystemClock.read().unixMilliseconds - Self.newsMilliseconds
         state.withLock { if $0.hasEnded { $0.wasSeenSince = true } }
-        let members = snapshot?.members.map { MemberStatus($0) } ?? []
+        let members = snapshot?.members.map { MemberStatus($0, impairments: condition?.impairments ?? []) } ?? []
         var status = ClusterStatus(
             cluster: nodeSettings.clusterName,
             node: nodeSettings.name,
@@ -133,7 +133,7 @@ package final class Administration: NodeAdministration {
         if let differences = snapshot?.settingsDifferences, !differences.isEmpty {
             status.membersWithOtherSettings = differences.map(\.name)
         }
-        var warnings = condition.map { $0.differenceWarnings + self.warnings(of: $0) } ?? []
+        var warnings = condition.map { $0.impairmentWarnings + $0.differenceWarnings + self.warnings(of: $0) } ?? []
         if condition?.seeking != nil, let text = refusals() { warnings.append(text) }
         if !warnings.isEmpty { status.warnings = warnings }
         return status

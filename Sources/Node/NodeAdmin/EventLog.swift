@@ -188,6 +188,10 @@ package final class EventLog: Sendable {
                 "drain of \(name) began",
                 metadata: ["member": "\(name)", "task": "\(task)", "by": "\(caller)"]
             )
+        case .impairment(let kind, let name, let evidence):
+            // Quarantines and relays are logged where they take effect.
+            guard kind == .sick, let evidence else { break }
+            logger.warning("\(name) is sick", metadata: ["member": "\(name)", "evidence": "\(evidence)"])
         case .drainEnded(let name, let task, let result):
             logger.notice(
                 "drain of \(name) ended",

@@ -1,6 +1,23 @@
 import CacheNode
+import ClusterControl
 
 extension Metrics.Page {
+    mutating func add(_ impairments: [Impairment]) {
+        let name = "henge_member_impaired"
+        family(
+            name,
+            "gauge",
+            """
+            1 for each member whose state is 'sick', 'quarantined' or 'relayed', with the cause. If there is none, one \
+            sample with empty labels is 0.
+            """
+        )
+        for found in impairments {
+            sample(name, [("member", found.member), ("state", found.state.rawValue), ("cause", found.cause)], 1)
+        }
+        if impairments.isEmpty { sample(name, [("member", ""), ("state", ""), ("cause", "")], 0) }
+    }
+
     mutating func add(_ misses: FalseMisses) {
         let name = "henge_false_misses_total"
         family(name, "counter", "Reads that missed although their item may exist, by reason.")

@@ -49,6 +49,7 @@ enum Metrics {
                 "Live members that differ from this node in a file or setting that must be equal on all nodes.",
                 UInt64(condition.differingMembers.count)
             )
+            page.add(condition.impairments)
         }
         let facts = shared.facts()
         memcached(facts, &page)

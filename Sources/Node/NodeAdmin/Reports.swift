@@ -65,7 +65,7 @@ extension MemberStatus {
         }
     }
 
-    init(_ member: MemberView) {
+    init(_ member: MemberView, impairments: [Impairment] = []) {
         let record = member.record
         let lifecycle: Lifecycle =
             switch record.lifecycle {
@@ -95,6 +95,9 @@ extension MemberStatus {
             memory: Int(record.memoryBytes),
             protocolVersion: Int(record.protocolVersion)
         )
+        if let found = impairments.first(where: { $0.member == record.name }) {
+            (impairment, evidence) = (found.state.rawValue, found.evidence)
+        }
         if member.isExpectedBack { stopped = true }
         diskTier = member.report.diskTier.map(DiskTierStatus.init)
     }
@@ -133,6 +136,7 @@ extension EventReport {
         case .drainEnded(let name, let task, let result):
             member = name
             detail = "task \(task): \(result)"
+        case .impairment(_, let name, let evidence): (member, detail) = (name, evidence)
         case .braked(let lost, let ringSize):
             detail =
                 lost.isEmpty

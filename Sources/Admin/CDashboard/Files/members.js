@@ -21,10 +21,11 @@ function colourOf(name, tone) {
 }
 
 // In a word, and the class that colours it; none where it is as usual.
-function conditionOf({lifecycle, liveness, stopped, diskFailed, diskTier, damped, weight}) {
+function conditionOf({lifecycle, liveness, stopped, diskFailed, diskTier, damped, weight, impairment}) {
   if (lifecycle === 'left') return ['left', 'soft'];
   if (stopped) return ['stopped, expected back', 'busy'];
   if (liveness !== 'alive') return [liveness, liveness === 'down' ? 'bad' : 'warn'];
+  if (impairment) return [`${lifecycle}, ${impairment}`, 'warn'];
   if (diskFailed) return [`${lifecycle}, disk failed`, 'warn'];
   if (['stalled', 'failing'].includes(diskTier?.state)) return [`${lifecycle}, disk ${diskTier.state}`, 'warn'];
   if (damped) return ['damped', 'warn'];

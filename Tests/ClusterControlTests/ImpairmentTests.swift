@@ -1,0 +1,68 @@
+import ClusterCore
+import Membership
+import Testing
+
+@testable import ClusterControl
+
+/// What operators are told of a sick or small member, and of a broken link.
+@Suite struct ImpairmentTests {
+    private func sick(isQuarantined: Bool, percent: UInt8 = 88) -> Impairment {
+        Impairment(
+            SickMember(
+                id: NodeID(high: 0, low: 3),
+                name: "n3",
+                evidence: SickEvidence(.pauses, percent: percent),
+                isQuarantined: isQuarantined,
+                obstacle: isQuarantined ? nil : "cluster.quarantine is false",
+                probationMilliseconds: 10_000
+            )
+        )
+    }
+
+    private func condition() -> ClusterCondition {
+        var condition = ClusterCondition(members: (1...3).map { ClusterCondition.Member(name: "n\($0)") }, votes: 3)
+        condition.placements = [[0, 1]]
+        return condition
+    }
+
+    @Test func `a quarantine is the cause of the health, unless another member has failed`() {
+        var condition = condition()
+        condition.impairments = [sick(isQuarantined: true)]
+        #expect(condition.health.sentence.hasPrefix("fully replicated"))
+        (condition.members[2].isLiving, condition.members[2].isCutOff) = (false, true)
+        #expect(condition.health.reason == "n3 is quarantined: it was paused 88% of the time")
+        #expect(condition.health.advice?.hasPrefix("check the CPU limit") == true)
+        condition.members[1].isLiving = false
+        #expect(condition.health.reason == "n2 and n3 are unreachable")
+    }
+
+    @Test func `a sick member's evidence says why it still serves`() {
+        #expect(sick(isQuarantined: false).evidence.hasSuffix("not quarantined because cluster.quarantine is false"))
+    }
+
+    @Test func `broken links are grouped by their far end`() {
+        let links = ["n1", "n4"].map { RelayedLink(from: $0, to: "n2", via: "n3") }
+        let sentences = Impairment.relayed(links, gateways: [("n5", 2)]).map(\.sentence)
+        #expect(sentences.first == "n2 has a broken link: n1 and n4 can reach it only through n3")
+        #expect(sentences.dropFirst() == ["n5 has a broken link: 2 gateways can reach it only through other nodes"])
+    }
+
+    @Test func `each change of the state is one event`() {
+        let first = sick(isQuarantined: false)
+        let states = [[], [first], [sick(isQuarantined: false, percent: 70)], [sick(isQuarantined: true)], []]
+        let events = zip(states, states.dropFirst()).flatMap { Impairment.events(from: $0, to: $1) }
+        #expect(events.map(\.kind) == [.sick, .quarantined, .quarantineEnded])
+    }
+
+    @Test func `a small member is a warning if it fills up, and its weight does not make up for it`() {
+        func warnings(usedBytes: UInt64 = 200_000, slices: UInt32 = 100, replicas: Int = 1) -> [String] {
+            var condition = condition()
+            condition.replicas = replicas
+            for index in 0..<2 { condition.members[index].capacity = .init(bytes: 1_000_000, slices: 100) }
+            condition.members[2].capacity = .init(bytes: 250_000, usedBytes: usedBytes, slices: slices)
+            return condition.warnings
+        }
+        #expect(warnings().first?.hasPrefix("the memory on n3 can hold only 25% as much") == true)
+        #expect(warnings(usedBytes: 1000).isEmpty && warnings(slices: 25).isEmpty && warnings(replicas: 0).isEmpty)
+    }
+}
