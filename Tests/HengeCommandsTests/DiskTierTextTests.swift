@@ -40,6 +40,14 @@ import Testing
         #expect(ends[2] == ["stalled", "8", "1073741824", "107374182400"] && ends[3] == ["-", "-", "-", "-"])
     }
 
+    @Test func `status and top mark a member that is quarantined for its disk`() {
+        var status = status
+        status.members[1].impairment = "quarantined"
+        for text in [status.text(), top(sampleOverview(status)).joined()] {
+            #expect(text.contains("up quarantined"), "\(text)")
+        }
+    }
+
     @Test func `an item on disk has an approximate size and no flags`() {
         var item = KeyReport.Item(version: 1, bytes: 2000)
         item.onDisk = true
