@@ -39,6 +39,12 @@ let staticRuntime: [LinkerSetting] = [
     .unsafeFlags(["-Xlinker", "--icf=safe"]),
 ]
 
+/// Without the second flag, another compiler process reads the whole target, and expands its macros, to write the module.
+let unoptimized = ["-Onone", "-no-emit-module-separately-wmo"]
+
+/// Targets that no cache request passes through. Without optimization they compile in a quarter of the time.
+let coldTargets: Set = ["AdminServer", "HengeCommands", "NodeAdmin", "Restarts", "Settings", "Startup", "henge"]
+
 /// A target is declared by its place below Sources, "Folder/Target".
 func name(_ place: String) -> String {
     String(place.drop { $0 != "/" }.dropFirst())
@@ -77,7 +83,7 @@ let optimizedTests: Set = [
 ]
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    let optimization: [SwiftSetting] = optimizedTests.contains(name) ? [] : [.unsafeFlags(["-Onone"])]
+    let optimization: [SwiftSetting] = optimizedTests.contains(name) ? [] : [.unsafeFlags(unoptimized)]
     return .testTarget(name: name, dependencies: dependencies, swiftSettings: settings + optimization)
 }
 
@@ -85,6 +91,9 @@ let package = Package(
     name: "henge",
     products: [
         .executable(name: "henge", targets: ["henge"])
+    ],
+    traits: [
+        .trait(name: "QuickBuild", description: "Does not optimize the command line, the admin API and the startup.")
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -106,7 +115,8 @@ let package = Package(
         pure("Cluster/HashRing", ["ClusterCore"]),
         pure("Cluster/Membership", ["ClusterCore"]),
         pure("Cluster/Raft", ["ClusterCore"]),
-        library("Base/CSodium", pkgConfig: "libsodium", apt: "libsodium-dev"),
+        // Its module map names the static library. pkg-config would add the shared one.
+        .systemLibrary(name: "CSodium", path: "Sources/Base/CSodium"),
         library("Base/CGcrypt", pkgConfig: "libgcrypt", apt: "libgcrypt20-dev"),
         pure("Protocols/Encryption", ["CGcrypt", "CSodium", "ClusterCore", "Membership"]),
         pure("Base/Accounts", ["CSodium", "ClusterCore", deque]),
@@ -325,6 +335,10 @@ let package = Package(
     ],
     cxxLanguageStandard: .cxx17
 )
+
+for target in package.targets where coldTargets.contains(target.name) {
+    target.swiftSettings?.append(.unsafeFlags(unoptimized, .when(traits: ["QuickBuild"])))
+}
 
 // SwiftPM recompiles a target only when the module of a *direct* dependency changes. But a target also compiles in the
 // layout of types from indirect ones, and the module between the two may stay the same when such a type gains a stored
