@@ -280,3 +280,7 @@ int clinux_parent_death_signal(void) {
 }
 
 void clinux_set_parent_death_signal(int signal) { prctl(PR_SET_PDEATHSIG, signal); }
+
+// Swift's static Glibc overlay refers to hypotf, whose current symbol version needs glibc 2.35. This definition takes its
+// place, so that the program starts with 2.34. hypotl has no new version.
+__attribute__((visibility("hidden"))) float hypotf(float x, float y) { return (float)__builtin_hypotl(x, y); }
