@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import os
 import pathlib
 import re
 import subprocess
+import tempfile
 import unittest
 
 import support
@@ -49,3 +51,32 @@ class BuildTest(unittest.TestCase):
         self.assertRegex((TOP / "CHANGELOG.md").read_text(), rf"(?m)^## {re.escape(found[1])}\b")
         if (TOP / ".git").exists():
             subprocess.run(["git", "cat-file", "-e", f"{found[2]}^{{commit}}"], cwd=TOP, check=True)
+
+    def test_a_source_archive_names_its_commit(self) -> None:
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        script = 'git archive HEAD ops/write-commit | tar -x -C "$0"; "$0/ops/write-commit" named stamp; git rev-parse HEAD'
+        head = subprocess.check_output(["sh", "-ec", script, directory], cwd=TOP, text=True)
+        self.assertEqual((directory / "named").read_text(), f'let generatedCommit = "{head[:7]}"\n')
+
+
+class SetupWithoutDpkgTest(unittest.TestCase):
+    def check(self, *hidden: str, **variables: str) -> tuple[int, str]:
+        programs = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (programs / "swift").symlink_to(subprocess.check_output([TOP / "ops/setup", "--swift-path"], text=True).strip())
+        for path in pathlib.Path("/usr/bin").iterdir():
+            if not path.name.startswith(("dpkg", "apt", "swift", *hidden)):
+                (programs / path.name).symlink_to(path)
+        environment = {**os.environ, "PATH": str(programs), **variables}
+        done = subprocess.run([TOP / "ops/setup", "build"], env=environment, capture_output=True, text=True)
+        return done.returncode, done.stderr
+
+    def test_a_system_that_has_everything_is_accepted(self) -> None:
+        self.assertEqual(self.check(), (0, ""))
+
+    def test_what_is_missing_is_named(self) -> None:
+        code, said = self.check("git", PKG_CONFIG_LIBDIR="/nonexistent", PKG_CONFIG_PATH="")
+        self.assertEqual(code, 1)
+        for name in ("the program git", "liblz4", "libsodium", "libgcrypt", "libsystemd", "openssl"):
+            self.assertIn(name, said)
+        code, said = self.check("pkg-config")
+        self.assertEqual((code, said.splitlines()[1:]), (1, ["  the program pkg-config"]))
