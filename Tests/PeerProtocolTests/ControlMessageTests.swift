@@ -32,6 +32,15 @@ import Testing
         }
     }
 
+    @Test func `a report carries the relays of its sender`() throws {
+        var report = NodeReport()
+        report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
+        report.settingsLayout = .tagged
+        report.relaying.relays = [NodeID(high: 1, low: 2): NodeID(high: 3, low: 4)]
+        report.relaying.gatewayCount = 5
+        #expect(try read(FrameSamples.encoded(ControlMessage.report(report))) == .report(report))
+    }
+
     @Test func `every message is read as it was written`() throws {
         for seed in 1...10 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)

@@ -1,5 +1,6 @@
 package import ClusterCore
 import PeerProtocol
+import PeerProtocol
 
 // Routing around a broken link, after Nifty (Alfatafta et al., OSDI 2020).
 //
