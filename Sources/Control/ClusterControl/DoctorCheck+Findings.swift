@@ -120,7 +120,8 @@ extension DoctorCheck {
                 """
             found.append(DoctorFinding(check: .disk, member: member.name, text: text))
         }
-        for impairment in condition?.impairments ?? [] {
+        // `pathFindings` has the cause of a relay between members.
+        for impairment in condition?.impairments ?? [] where impairment.state != .relayed || pathFindings.isEmpty {
             found.append(DoctorFinding(check: .impairment, member: impairment.member, text: impairment.warning))
         }
         return (outage(beside: found).map { [$0] } ?? []) + found

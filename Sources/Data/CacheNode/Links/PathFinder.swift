@@ -1,6 +1,5 @@
 package import ClusterCore
 import PeerProtocol
-import PeerProtocol
 
 // Routing around a broken link, after Nifty (Alfatafta et al., OSDI 2020).
 //
