@@ -104,11 +104,15 @@ def wait_for_three_nodes(machine: Machine, via: str) -> None:
     machine.run(*status, "-n", f"unix:/run/henge/{via}/admin.sock").check_returncode()
 
 
-def clean_debian(directory: pathlib.Path, packages: list[str]) -> pathlib.Path:
-    """An unpacked Debian 12 with nothing but systemd and these packages. Takes half a minute."""
+def clean_debian(directory: pathlib.Path, packages: list[str], suite: str = "bookworm") -> pathlib.Path:
+    """An unpacked Debian with nothing but systemd and these packages. Takes half a minute."""
     root = directory / "debian"
     sources = [str(path) for path in pathlib.Path("/etc/apt/sources.list.d").glob("debian.sources")]
+    if suite != "bookworm":
+        own = pathlib.Path(*sources or ["/etc/apt/sources.list"])
+        (directory / own.name).write_text(own.read_text().replace("bookworm", suite))
+        sources = [str(directory / own.name)]
     command = ["mmdebstrap", "--quiet", "--variant=minbase", f"--include={','.join(['systemd-sysv', 'dbus', *packages])}"]
     with jobs.machine_network():
-        subprocess.run([*command, "bookworm", str(root), *(sources or ["/etc/apt/sources.list"])], check=True)
+        subprocess.run([*command, suite, str(root), *(sources or ["/etc/apt/sources.list"])], check=True)
     return root

@@ -15,6 +15,7 @@ import documents
 import steady
 import support
 import test_containers
+import test_release
 from documents import TOP, blocks
 from harness import load
 from harness.checker import Checker
@@ -24,16 +25,16 @@ from support import ClusterTest, reports
 INSTALL = "docs/install.md"
 # The sections of that page whose commands the tests below run.
 HEADINGS = (
-    "Build the package",
     "Install on three machines",
     "Check the installation",
     "Run under systemd",
     "Run several nodes on one machine",
+    "Build the package",
 )
-BUILD, THREE_MACHINES, CHECK, SYSTEMD, SEVERAL_NODES = HEADINGS
+THREE_MACHINES, CHECK, SYSTEMD, SEVERAL_NODES, BUILD = HEADINGS
 PROGRAM_BYTES_MAX = 40 << 20
 # What the program may need of a Debian that has nothing else.
-LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libsodium23", "libgcrypt20", "libssl3", "liblz4-1"}
+LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libgcrypt20", "libssl3", "liblz4-1"}
 
 
 def commands(heading: str, page: str = INSTALL) -> str:
@@ -46,7 +47,7 @@ class InstallPageTest(ClusterTest):
     """Separate from `PackageTest`, so that it also runs where that one is skipped."""
 
     def test_every_block_of_the_install_page_is_run_by_a_test(self) -> None:
-        tested = [(heading, "sh") for heading in (*HEADINGS, *test_containers.HEADINGS)]
+        tested = [(heading, "sh") for heading in (*test_release.HEADINGS, *HEADINGS, *test_containers.HEADINGS)]
         self.assertEqual([(block.heading, block.language) for block in blocks(INSTALL)], tested)
         # An indented fence, as in a list, must not escape the comparison.
         fences = re.findall(r"^\s*(?:```|~~~)", (TOP / INSTALL).read_text(), re.M)
