@@ -54,7 +54,7 @@ class BuildTest(unittest.TestCase):
 
     def test_a_source_archive_names_its_commit(self) -> None:
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        script = 'git archive HEAD ops/write-commit | tar -x -C "$0"; "$0/ops/write-commit" named stamp; git rev-parse HEAD'
+        script = 'git archive HEAD ops | tar -x -C "$0"; "$0/ops/write-commit" named stamp; git rev-parse HEAD'
         head = subprocess.check_output(["sh", "-ec", script, directory], cwd=TOP, text=True)
         self.assertEqual((directory / "named").read_text(), f'let generatedCommit = "{head[:7]}"\n')
 
