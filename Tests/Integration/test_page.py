@@ -86,6 +86,15 @@ class Visits(Users):
 
 
 class PageTest(Visits):
+    @support.long
+    def test_page_shows_observed_prefixes_with_their_flags(self) -> None:
+        node = self.cluster(1, arguments=("--cache-aside-observe", "count:,user:")).node("n1")
+        self.keep_asking(node, ["ma count:1", "mg user:1 v", "ms user:1 1\r\nx", "md user:1"])
+        page = Browser(self, node)
+        page.shows("#observed", "counters")
+        self.assertEqual(page.texts("#observed code"), ["count:", "user:"])
+        page.check("observed")
+
     def test_page_shows_rest_a_killed_node_and_a_lost_majority(self) -> None:
         cluster = self.cluster()
         first = cluster.node("n1")
