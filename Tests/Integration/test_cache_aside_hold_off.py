@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import itertools
 import random
+import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -18,11 +19,11 @@ from harness.nodes import Cluster
 from support import reports
 from test_cache_aside_libraries import LibraryTest, new_key
 
-LIBRARIES = ("django", "rails", "rails-pool", "php")
+LIBRARIES = ("django", "django-set", "rails", "rails-pool", "php")
 PATTERNS = ("update by delete", "update by set", "row loaded before the get")
 HOLD_OFF_SECONDS, CORRECT_AFTER_SECONDS = 2, 3
 # The updaters use n1 and n2, because libraries hide the writes that fail at a stopped node. Readers list all nodes.
-UPDATERS, READERS = 2, 12
+UPDATERS, READERS = 2, 9
 
 
 @dataclasses.dataclass
@@ -47,15 +48,17 @@ class Key:
         self.updated_at = time.monotonic()
 
     def read(self, thread: Thread, after_query: Callable[[], object], before_refill: Callable[[], object]) -> None:
-        with self._timed(), contextlib.suppress(LibraryError):
+        with self._timed():
             row = None
             if self.pattern == "row loaded before the get":
                 row = self.application.database.query(self.name)
                 after_query()
-            if thread.begin(self.name) is None:
-                if row is None:
+            with contextlib.suppress(LibraryError):
+                if thread.begin(self.name) is None and row is None:
                     after_query()
-                before_refill()
+            before_refill()
+        if thread.is_querying:
+            with contextlib.suppress(LibraryError):
                 thread.refill(row)
 
     def is_wrong(self) -> bool:
@@ -119,7 +122,9 @@ def load(running: list[Application], fault: Callable[[], object]) -> list[Key]:
 class HoldOffTest(LibraryTest):
     def test_all_patterns_stay_wrong_without_the_setting_and_none_with_a_hold_off(self) -> None:
         cluster, running = self.begin_applications()
-        self.assertTrue(all(key.is_wrong() for key in races(running, lambda: None)))
+        right = {(key.application.library, key.pattern) for key in races(running, lambda: None) if not key.is_wrong()}
+        # An add cannot overwrite an update.
+        self.assertEqual(right, {("django", "update by set")})
         self.hold_off(cluster)
         self.check("races", races(running, lambda: time.sleep(1)))
         self.check("load", load(running, lambda: None))
@@ -127,7 +132,23 @@ class HoldOffTest(LibraryTest):
     def test_no_key_stays_wrong_if_a_node_stops_between_queries_and_refills(self) -> None:
         cluster, running = self.begin_applications()
         self.hold_off(cluster)
-        self.check("races across a stop", races(running, lambda: cluster.stop("n3")))
+
+        def await_exit() -> None:
+            end = time.monotonic() + 1
+            while cluster.node("n3").running and time.monotonic() < end:
+                time.sleep(0.01)
+
+        # A stop can outlast the hold-off, so the races are repeated until it is over.
+        keys, is_over = races(running, lambda: cluster.signal("n3", signal.SIGTERM)), support.deadline(60)
+        while cluster.node("n3").running and not is_over():
+            keys += races(running, await_exit)
+        self.assertEqual(cluster.wait_exit("n3", 1), 0)
+        self.check("races across a stop", keys)
+
+    def test_no_key_stays_wrong_if_a_node_is_killed_between_queries_and_refills(self) -> None:
+        cluster, running = self.begin_applications()
+        self.hold_off(cluster)
+        self.check("races across a crash", races(running, lambda: cluster.kill("n3")))
 
     def test_no_key_stays_wrong_if_a_node_stops_under_load(self) -> None:
         cluster, running = self.begin_applications()

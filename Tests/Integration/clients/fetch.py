@@ -47,16 +47,23 @@ class Plain:
 
 
 class Django:
-    """Django closes its connections at the end of each web request."""
+    """Django closes its connections at the end of each web request.
 
-    def __init__(self, address: str):
+    `get_or_set` refills by `add`. The library `django-set` refills by `set`, as the template tag `cache` does.
+    """
+
+    def __init__(self, library: str, address: str):
         from django.core.cache.backends.memcached import PyMemcacheCache
 
-        self.cache = PyMemcacheCache(address, {})
+        self.cache, self.adds = PyMemcacheCache(address, {}), library == "django"
 
     def fetch(self, key: str, query: Callable[[], bytes]) -> bytes:
         try:
-            return self.cache.get_or_set(key, query)
+            if self.adds:
+                return self.cache.get_or_set(key, query)
+            if (value := self.cache.get(key)) is None:
+                self.cache.set(key, value := query())
+            return value
         finally:
             self.cache.close()
 
@@ -78,7 +85,7 @@ def serve(library: str, port: int, starting: threading.Lock) -> None:
         address = lines.readline().decode().strip()
         # Django's modules cannot be imported by several threads at once.
         with starting:
-            cache = Django(address) if library == "django" else Plain(library, address)
+            cache = (Django if library.startswith("django") else Plain)(library, address)
 
         def query() -> bytes:
             test.sendall(b"query\n")
