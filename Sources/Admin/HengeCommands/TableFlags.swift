@@ -32,7 +32,7 @@ struct TableFlags<Role: FlagRole>: ParsableArguments {
 }
 
 private struct ConfigFlag: ParsableArguments {
-    @Option(help: ArgumentHelp("the settings file, in TOML (default: none)", valueName: "FILE"), completion: .file())
+    @Option(help: ArgumentHelp("the settings file, in TOML (default: not set)", valueName: "FILE"), completion: .file())
     var config: String?
 }
 

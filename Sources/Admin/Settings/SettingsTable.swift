@@ -220,7 +220,7 @@ package enum SettingsTable {
             group: .clients,
             help: """
                 fail a write after it has waited this long for another node, 20ms to 5s; a delete that fails so is \
-                still carried out, and writes with noreply wait for 5s
+                kept and retried; writes with noreply wait for 5s
                 """
         ),
         Setting(

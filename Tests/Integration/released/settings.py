@@ -11,8 +11,8 @@ from collections.abc import Iterable
 
 from released import interfaces
 
-# For every setting, a value that is not its default. They are valid together. Those of one type differ where they can, so
-# that swapped settings show.
+# For every setting, a value that is not its default. They are valid together. Those of one type differ where they can,
+# so that swapped settings show.
 VALUES = dict(
     word.split("=")
     for word in """
