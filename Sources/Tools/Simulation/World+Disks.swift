@@ -76,6 +76,15 @@ extension World {
             && nodes.contains { $0.disk.map { $0.hasTrouble(since: start) || $0.has(.slowWrites, at: start) } == true }
     }
 
+    /// Whether a node's disk has just had a fault of that kind, and most disks do not have one.
+    func hasSickDisk(_ index: Int, _ cause: SickEvidence.Cause) -> Bool {
+        guard cause == .slowDisk || cause == .failingDisk else { return false }
+        let faults: [DiskFault] = cause == .slowDisk ? [.stall, .slowWrites] : [.readErrors, .writeErrors]
+        let start = time - min(time, 3_000_000_000)
+        let count = nodes.count { node in faults.contains { node.disk?.has($0, at: time) == true } }
+        return faults.contains { nodes[index].disk?.has($0, at: start) == true } && 2 * count < nodes.count
+    }
+
     func run(_ race: DiskRace) {
         guard var script = DiskRaceScript(self) else {
             return fail("'diskRace \(race)' needs the option diskAfter, a disk at n2 and at most 1000 keys")

@@ -85,7 +85,7 @@ extension World {
     /// A member has applied a quarantine.
     func checkQuarantine(of name: String, _ evidence: SickEvidence, at process: Process) {
         guard let index = nodes.firstIndex(where: { $0.name == name }) else { return }
-        if !network.sick.everSick.contains(index) {
+        if !network.sick.everSick.contains(index), !hasSickDisk(index, evidence.cause) {
             fail("WRONG QUARANTINE: \(name) is not sick, but \(evidence)")
         } else if options.replicas == 0, process.control.replicas == 0 {
             fail("WRONG QUARANTINE: \(name) has no replicas")
