@@ -69,6 +69,13 @@ import Testing
         }
     }
 
+    @Test(arguments: [3, 4] as [UInt64])
+    func `a relay that is down costs only the timeout of one probe`(_ working: UInt64) {
+        var bench = Bench()
+        bench.run(1100, working: [working])
+        #expect(bench.relay == working)
+    }
+
     @Test func `a dead member gets no relay and few probes`() {
         var bench = Bench()
         bench.run(60_000, working: [])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 import re
 import time
@@ -30,13 +31,13 @@ class RelayTest(RecipeTest, NetworkTest):
 
     def is_prompt(self, host, keys: list[str]) -> bool:
         """Whether reads of these keys hit, and writes of other keys succeed, without a wait."""
-        hits = recipes.try_read(host, keys, PROMPT_SECONDS)
-        self.assert_not_stale(host, hits)
-        if len(hits) < len(keys):
-            return False
+        sets = [recipes.set_command(f"other-{key}", VALUE) for key in keys[:5]]
         try:
-            sets = [recipes.set_command(f"other-{key}", VALUE) for key in keys[:5]]
-            return set(recipes.ask(host, sets, PROMPT_SECONDS)) == {"STORED"}
+            with contextlib.closing(recipes.Client(host, PROMPT_SECONDS)) as client:
+                client.send([f"get {' '.join(keys)}"])
+                hits = dict(client.values(1))
+                self.assert_not_stale(host, hits)
+                return len(hits) == len(keys) and set(client.ask(sets)) == {"STORED"}
         except TimeoutError:
             return False
 

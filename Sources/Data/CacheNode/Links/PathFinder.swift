@@ -218,7 +218,12 @@ package struct PathFinder: Sendable {
         guard path.state.isSearching || rules.replacesSilentRelays else { return }
         let pause = min(Self.restMilliseconds.lowerBound << min(path.failures, 8), Self.restMilliseconds.upperBound)
         (path.candidate, path.turn, path.failures) = (nil, path.turn + 1, path.failures + 1)
-        if path.state.isSearching || path.failures >= Self.failedRoundsMax { rest(&path, to: target, pause, now) }
+        if case .probingRelay(isRepeat: false) = path.state, path.failures == 1 {
+            // The first relay may be down, or share the fault.
+            path.state = .probingDirect(until: now, isRepeat: false)
+        } else if path.state.isSearching || path.failures >= Self.failedRoundsMax {
+            rest(&path, to: target, pause, now)
+        }
     }
 
     /// Ends a search or the use of a relay.
