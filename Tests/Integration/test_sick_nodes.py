@@ -1,4 +1,4 @@
-"""A node that runs badly is quarantined and returns, without a stale value or a lost item. Other faults quarantine nobody."""
+"""A node that runs badly is quarantined and returns, without a stale value or a lost item."""
 
 from __future__ import annotations
 

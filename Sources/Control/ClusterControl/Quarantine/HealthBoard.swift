@@ -12,7 +12,7 @@ struct HealthBoard: Sendable {
     private static let repeatMilliseconds: UInt64 = 1000
     private static let validMilliseconds: UInt64 = 2500
     /// For how long a late answer makes its member a suspect, and how many are remembered.
-    private static let suspicionMilliseconds: UInt64 = 1000
+    private static let suspicionMilliseconds: UInt64 = 2000
     private static let lateAnswersMax = 32
 
     private var entries: [Entry] = []
@@ -62,7 +62,10 @@ struct HealthBoard: Sendable {
     }
 
     /// The most suspected first.
-    var suspects: [NodeID] { Self.ranked(entries.compactMap(\.report.suspect)) }
+    var suspects: [NodeID] {
+        let found: [NodeID] = entries.flatMap(\.report.findings).filter { $0.evidence != nil }.map(\.node)
+        return Self.ranked(found + entries.compactMap(\.report.suspect))
+    }
 
     /// Nil unless the node's disk is sick, or most of the other voters, and at least two, find the node sick.
     func evidence(against node: NodeID, voters: [NodeID]) -> SickEvidence? {

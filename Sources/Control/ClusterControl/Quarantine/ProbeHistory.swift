@@ -32,6 +32,7 @@ struct ProbeHistory: Sendable {
     /// An echo is late beyond this time plus `factor` times the median. A resync can fill the network's queues.
     private static let lateMilliseconds: (usual: UInt64, inResync: UInt64) = (25, 150)
     private static let lateCountMin = 5
+    private static let lateOneInMax = 200
     /// An open probe of this age has stalled its connection: one that has ended, or the present one.
     private static let stallMilliseconds: (ended: UInt64, present: UInt64) = (400, 1500)
     private static let timeoutMilliseconds: UInt64 = 5000
@@ -125,6 +126,8 @@ struct ProbeHistory: Sendable {
             || troubleAt.map { now.milliseconds(since: $0) < Self.faultMillisecondsMin } == true
     }
 
+    func wasLate(now: Instant) -> Bool { lateCount(Self.faultMillisecondsMin, now) > 0 }
+
     /// Whether the member answers, and has been probed for long enough to compare another with it.
     func isReference(now: Instant) -> Bool {
         guard let first = samples.first, let last = samples.last else { return false }
@@ -171,7 +174,8 @@ struct ProbeHistory: Sendable {
         let all = recent(Self.windowMilliseconds, now)
         let count = all.count(where: \.isLate)
         let worst = others.map { $0.lateCount(Self.windowMilliseconds, now) }.max() ?? 0
-        guard count >= Self.lateCountMin + Self.factor * worst, let first = all.first(where: \.isLate),
+        guard count >= Self.lateCountMin + Self.factor * worst, count * Self.lateOneInMax >= all.count,
+            let first = all.first(where: \.isLate),
             now.milliseconds(since: first.sentAt) >= Self.faultMillisecondsMin
         else { return nil }
         return SickEvidence(.lateAnswers, percent: UInt8(clamping: max(1, 100 * count / all.count)))

@@ -4,8 +4,8 @@ import PeerProtocol
 /// Probes the members that are suspected, and one more to compare them with. A healthy cluster has no probes.
 struct Prober: Sendable {
     private static let targetsMax = 3
-    /// Between two rounds: usually, and once a probe has shown trouble.
-    private static let intervalMilliseconds: (usual: UInt64, troubled: UInt64) = (30, 10)
+    /// Between two rounds: usually, and after a late echo, because a loss of a few percent takes many probes to show.
+    private static let intervalMilliseconds: (usual: UInt64, hurried: UInt64) = (20, 4)
 
     /// Iterated only where the order has no effect.
     private var histories: [NodeID: ProbeHistory] = [:]
@@ -32,7 +32,7 @@ struct Prober: Sendable {
         where targets.count < Self.targetsMax && !targets.contains(node) && members.contains(node) {
             targets.append(node)
         }
-        isHurried = quarantined == nil && !troubled.isEmpty
+        isHurried = quarantined == nil && troubled.contains { histories[$0]?.wasLate(now: now) == true }
         if targets.contains(where: { $0 != quarantined }),
             let reference = members.first(where: { !targets.contains($0) })
         {
@@ -48,7 +48,7 @@ struct Prober: Sendable {
     mutating func advance(to now: Instant) -> [NodeID] {
         meter.advance(to: now)
         guard nextRound <= now else { return [] }
-        let interval = isHurried ? Self.intervalMilliseconds.troubled : Self.intervalMilliseconds.usual
+        let interval = isHurried ? Self.intervalMilliseconds.hurried : Self.intervalMilliseconds.usual
         nextRound = now.advanced(byMilliseconds: interval)
         return targets
     }
