@@ -391,6 +391,19 @@ class ChangeTest(CacheAsideTest):
         self.assert_readers_wait(reader, [updater])
 
     @support.long
+    def test_sets_of_new_keys_are_stored_after_a_hot_restart(self) -> None:
+        cluster = self.covered()
+        writer = self.connect(cluster.nodes[0].client)
+        done = cluster.run("restart", via="n1")
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        cluster.wait_settled(timeout=PATIENCE_SECONDS)
+        keys = [new_key() for _ in range(KEYS)]
+        # A node that doubts a key drops the second set.
+        for key, value in itertools.product(keys, (b"first", b"second")):
+            self.assertTrue(writer.store(key, value))
+        self.assertEqual({writer.get(key) for key in keys}, {b"second"})
+
+    @support.long
     def test_no_stale_set_passes_a_gateway_across_its_restart_or_the_crash_of_a_node(self) -> None:
         cluster = self.covered()
         gateway = self.enterContext(Gateway(cluster))

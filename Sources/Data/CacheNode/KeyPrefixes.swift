@@ -1,7 +1,7 @@
 import ClusterCore
 
 /// Finds the configured cache-aside prefix of a key.
-struct KeyPrefixes {
+struct KeyPrefixes: Equatable {
     /// Longest first, with the one for all keys at the end.
     let names: [String]
     /// For each exception and then each name: its length, then its bytes.

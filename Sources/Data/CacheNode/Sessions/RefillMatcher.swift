@@ -89,7 +89,10 @@ struct RefillMatcher: ~Copyable {
     ///
     /// - Returns: the prefixes, if the writes that have waited for this topology may follow misses of an earlier process.
     mutating func adopt(_ topology: Topology, now: Instant) -> KeyPrefixes? {
-        let isStarting = !hasHadRoutes && misses.hasPredecessor
+        // After a hot restart, a node has the settings from the start, and records its misses without routes too.
+        let isStarting =
+            !hasHadRoutes && misses.hasPredecessor
+            && !(isOn && prefixes == KeyPrefixes(protectedBy: topology.cacheAside))
         if isStarting { misses.noteStart(now: now) }
         follow(topology)
         return isStarting && isOn && rules.doubtsAfterLostMisses ? prefixes : nil
