@@ -113,7 +113,7 @@ class DamageTest(DiskTierTest):
         if count == 1:
             self.assertGreater(missing, 0)
         else:
-            self.assertLessEqual(missing, unreadable)
+            self.assertEqual(missing, 0)
             # Its replicas answer now.
             self.stop(cluster, "n2")
             self.assert_none_wrong(items)
