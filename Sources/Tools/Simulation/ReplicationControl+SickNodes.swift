@@ -41,7 +41,7 @@ extension ReplicationControl {
             "quarantinedNodesDoNotLead",
             \.quarantinedNodesDoNotLead,
             breaks: .rightQuarantine,
-            in: "nodes=3; sicken n1 packetLoss; awaitQuarantine 10000 n1"
+            in: "nodes=3 seed=6; sicken n1 packetLoss; awaitQuarantine 10000 n1"
         ),
         sick(
             "quarantinedNodesReturn",
@@ -60,7 +60,7 @@ extension ReplicationControl {
             "sickPrimariesKeepReplicas",
             \.sickPrimariesKeepReplicas,
             breaks: .promptWrites,
-            in: "nodes=3 clients=24; \(Scenario.quarantine("n3", .largePackets))"
+            in: "nodes=3 clients=24 seed=5; \(Scenario.quarantine("n3", .largePackets))"
         ),
     ]
 }
