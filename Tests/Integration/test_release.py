@@ -84,7 +84,7 @@ class ReleaseScriptTest(unittest.TestCase):
         actionlint = TOP / ".build/workflow/bin/actionlint"
         if not actionlint.exists():
             self.skipTest("this needs 'ops/setup workflow'")
-        self.assertEqual(output(actionlint, TOP / "ops/packaging/release.yml"), "")
+        self.assertEqual(output(actionlint, TOP / ".github/workflows/release.yml"), "")
 
 
 @support.long

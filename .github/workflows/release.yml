@@ -1,4 +1,4 @@
-# For GitHub Actions, as .github/workflows/release.yml: builds the files for a tag and attaches them to a draft release.
+# Builds the files for a tag and attaches them to a draft release.
 name: Release
 
 on:
