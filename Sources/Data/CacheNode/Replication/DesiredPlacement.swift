@@ -29,6 +29,9 @@ struct DesiredPlacement {
     /// Whether the ring gives each slice more than one node.
     var wantsReplicas: Bool { (desired?.ownerCount ?? 1) > 1 }
 
+    /// Whether the ring puts all slices on the same node.
+    var hasOneNode: Bool { desired.map { ring in ring.owners.allSatisfy { $0 == ring.owners[0] } } ?? false }
+
     /// Whether the ring puts the slice on this node; true while there is no ring.
     func isOwner(_ slice: Int) -> Bool {
         guard let desired else { return true }

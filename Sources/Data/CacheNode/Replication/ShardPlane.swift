@@ -252,7 +252,9 @@ package struct ShardPlane: ~Copyable {
     }
 
     private var sharesEvictions: Bool {
-        hasSharedEvictions && configuration.rules.sharesEvictions && placement.wantsReplicas
+        guard hasSharedEvictions, configuration.rules.sharesEvictions else { return false }
+        // When one of a pair leaves the ring, the slices keep both copies until it has handed off.
+        return placement.wantsReplicas || (!peers.members.isEmpty && placement.hasOneNode)
     }
 
     /// Replicas that resync from this node are told so, and slow down.
