@@ -23,6 +23,10 @@ def metric(host, name: str) -> int:
     return int(re.search(rf"^{name} (\d+)$", nodes.http_get(host.admin, "/metrics")[1], re.M)[1])
 
 
+def fence_count(cluster: nodes.Cluster) -> int:
+    return sum(node.log.read_text().count("this node was fenced") for node in cluster.nodes)
+
+
 class RelayTest(RecipeTest, NetworkTest):
     def filled_cluster(self, count: int, **options) -> nodes.Cluster:
         cluster = self.cluster(count, **options)
@@ -74,13 +78,14 @@ class RelayTest(RecipeTest, NetworkTest):
         cluster = self.filled_cluster(3, arguments=("--workers", "8"))
         follower, third = recipes.followers(cluster)
         (leader,) = (node for node in cluster.nodes if node not in (follower, third))
+        fences = fence_count(cluster)
         cluster.network.split([leader.name], [follower.name])
         self.assert_recovers(cluster, "link to the leader", *cluster.nodes)
         self.assert_reported(cluster, third, leader)
         found = cluster.run("doctor", via=third.name).stdout
         self.assertIn(f"{follower.name} cannot reach {leader.name} over TCP", found)
         cluster.wait_settled()
-        self.assertNotIn("fenced", self.logs(cluster))
+        self.assertEqual(fence_count(cluster), fences, self.logs(cluster))
         self.assert_returns(cluster, follower)
 
     @support.long
