@@ -68,6 +68,8 @@ package struct ClusterRules: RuleSet {
     package var returnsToDirectLinks = true
     /// No message of the cluster log, and so no lease, passes through a relay.
     package var leasesStayDirect = true
+    /// The end of a relayed connection is no evidence against its target.
+    package var ignoresClosedRelays = true
     /// A call that was delayed in a relay does not displace a later one.
     package var refusesLateCalls = true
     /// The same for a gateway's call.

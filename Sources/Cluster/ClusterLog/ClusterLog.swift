@@ -489,6 +489,9 @@ package struct ClusterLog: ~Copyable, Sendable {
         if isVoter { overload.noteDisconnection(of: node, now: now) }
     }
 
+    /// Whether this voter takes a closed connection as a sign that the node's process is gone.
+    package func presumesGone(_ node: NodeID) -> Bool { overload.isDisconnected(node) }
+
     /// The connection to a node works. A new generation pings and registers at once, because what it sent before was lost.
     package mutating func noteConnection(now: Instant) {
         guard appliedIndex > 0, table.slot(of: nodeGeneration) == nil else { return }

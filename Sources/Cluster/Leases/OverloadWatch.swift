@@ -38,9 +38,11 @@ package struct OverloadWatch: Sendable {
 
     package mutating func noteDisconnection(of node: NodeID, now: Instant) { disconnected[node] = now }
 
+    package func isDisconnected(_ node: NodeID) -> Bool { disconnected[node] != nil }
+
     /// What the fence delay of a node is multiplied by.
     package func factor(for node: NodeID) -> UInt64 {
-        guard disconnected[node] == nil else { return 1 }
+        if isDisconnected(node) { return 1 }
         return slow.count >= Self.nodesMin ? Self.overloadFactor : late.count >= Self.nodesMin ? Self.silenceFactor : 1
     }
 }

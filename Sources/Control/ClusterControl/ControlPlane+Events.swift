@@ -51,8 +51,7 @@ extension ControlPlane {
         guard let index = peers.index(ofOther: peer) else { return }
         hasten(call.now.instant, concernsMembers: false)
         let wasReachable = peers.isReachable(index)
-        // The end of a relayed connection is no evidence against its target.
-        let isDirect = !peers.isRelayed(index)
+        let isDirect = !peers.isRelayed(index) || !configuration.rules.ignoresClosedRelays
         switch lane {
         case .control:
             peers.setControlLane(index, isUp: isUp, now: call.now.instant)

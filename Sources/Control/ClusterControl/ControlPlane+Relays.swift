@@ -1,4 +1,5 @@
 package import ClusterCore
+import ClusterLog
 import Membership
 import PeerProtocol
 
@@ -16,6 +17,9 @@ extension ControlPlane {
     package mutating func note(relays: [NodeID: NodeID]) { peers.note(relays: relays) }
 
     package mutating func noteRelayedGateways(change: Int) { peers.noteRelayedGateways(change: change) }
+
+    /// See `ClusterLog.presumesGone`. A closed relay must not cause it.
+    package func presumesGone(_ node: NodeID) -> Bool { log.presumesGone(node) }
 
     /// Those of the whole cluster. Each direction is an entry.
     package var relayedLinks: [RelayedLink] {

@@ -57,12 +57,21 @@ struct LinkRaceScript {
         expectPromptRequests()
     }
 
+    private var isAnEndBlamed: Bool {
+        world.runningMembers.contains { process in
+            ends.contains { process.control.presumesGone(world.nodes[$0].id) }
+        }
+    }
+
     private func loseRelay() {
         guard let relay = world.connections.last(where: { $0.relay != nil && $0.atOpener.isOpen })?.relay?.node.index
         else { return world.fail("a race cannot go on: no connection is relayed") }
+        let wasBlamed = isAnEndBlamed
         if race == .relayCrashes { world.crash(relay) } else { world.pause(relay) }
+        world.run(milliseconds: Self.promptMilliseconds)
+        if isAnEndBlamed, !wasBlamed { world.fail("BLAMED: a closed relay counts against its target") }
         // Its own slices fail over too.
-        world.run(milliseconds: 2 * Self.recoveryMilliseconds)
+        world.run(milliseconds: 2 * Self.recoveryMilliseconds - Self.promptMilliseconds)
         expectPromptRequests()
         if race == .relayCrashes { world.start(relay) } else { world.resume(relay) }
     }

@@ -16,6 +16,7 @@ extension ReplicationControl {
         link("relaysBrokenLinks", \.relaysBrokenLinks, .noNeedlessWait, "nodes=3; linkRace bothWays"),
         link("returnsToDirectLinks", \.returnsToDirectLinks, .noNeedlessWait, "nodes=3; linkRace oneWay"),
         link("replacesSilentRelays", \.replacesSilentRelays, .noNeedlessWait, "nodes=5; linkRace relayPauses"),
+        link("ignoresClosedRelays", \.ignoresClosedRelays, .noFalseBlame, "nodes=5; linkRace relayCrashes"),
         link("refusesLateCalls", \.refusesLateCalls, .stableIdentity, "nodes=5; linkRace lateCall"),
         link(
             "refusesLateGatewayCalls",

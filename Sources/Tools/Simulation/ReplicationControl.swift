@@ -37,6 +37,8 @@ package enum Invariant: String, Sendable {
     case supportedVersion = "VERSION"
     /// A node is not fenced for a pause that it shared with a quorum of voters.
     case noNeedlessFencing = "FENCED"
+    /// No voter presumes that a running node is gone.
+    case noFalseBlame = "BLAMED"
     /// Reads do not wait for a failover.
     case promptReads = "SLOW READ"
     /// No write waits, and no slice is unserved, for longer than the schedule allows.
