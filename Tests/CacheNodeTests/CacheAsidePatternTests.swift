@@ -195,7 +195,7 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
     }
 
     @Test(arguments: [false, true])
-    func `after a start a primary whose time is ahead drops only the refills of deleted keys`(isDeleted: Bool) {
+    func `after a start a primary whose time is ahead drops the refills that it would shorten`(isDeleted: Bool) {
         let rig = makeRig(.primary, isRestarted: true)
         let client = rig.client()
         // The primary does not know the past of a slice that was written before the prefixes changed.
@@ -205,8 +205,6 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
         rig.node.shards.withEach { $0.noteClock(isAhead: true) }
         rig.ask(client, isDeleted ? delete + get : get)
         rig.set(client, "v")
-        #expect(rig.value() == (isDeleted ? nil : "v"))
-        rig.pass(1000)
         #expect(rig.value() == nil)
     }
 }

@@ -192,11 +192,9 @@ struct RefillGuard: ~Copyable {
             let doubts = frame.cacheAside == .refillInDoubt && rules.shortensOverlappedRefills
             let recent = doubts ? isInvalidatedInWindow(key, now: now) : Invalidations.Answer.no
             let isRaced = detectRace(frame, key, now: now)
-            let isSuspect = isRaced || recent == .yes || mayBeSwapped(frame, key)
-            isShortened = isSuspect || recent == .unknown
-            // One second by this node's time would be more at a replica that takes over. An unknown past is not enough,
-            // because after a start of all nodes every key has one.
-            if isSuspect, isClockAhead { answer = .unknown }
+            isShortened = isRaced || recent != .no || mayBeSwapped(frame, key)
+            // One second by this node's time would be more at a replica that takes over.
+            if isShortened, isClockAhead { answer = .unknown }
         }
         let isAdmitted = answer == .no || !rules.dropsOutdatedRefills
         defer { if frame.verb == .set { markSet(frame, key, isAdmitted: isAdmitted, now: now) } }
