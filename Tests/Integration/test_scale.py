@@ -83,6 +83,7 @@ class ManyNodes(ClusterTest):
         self.report(running.counts, checker, "load")
         self.assertEqual((running.broken, last.errors), ([], 0))
         self.assert_true_to(checker, cluster)
+        self.assertNotIn("a sick node was quarantined", cluster.log_tail("n1", 100_000))
 
     @support.long
     @support.quiet

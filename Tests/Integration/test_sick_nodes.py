@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import subprocess
 import time
 from collections.abc import Iterator
 
@@ -16,6 +17,7 @@ from support import NetworkTest, reports
 HEALTHY, SICK = ["n1", "n2"], "n3"
 BEGUN, ENDED = "a sick node was quarantined", "a quarantine has ended"
 PATIENCE_SECONDS = 60.0
+CALM_SECONDS = 15 * 60
 # Well below a pause of the sick node and a retransmission timeout.
 SLOW_SECONDS = 0.09
 
@@ -111,3 +113,15 @@ class SickNodeTest(NetworkTest):
             until = time.monotonic() + PATIENCE_SECONDS
             poll("the warning", until, lambda: "cluster.quarantine is false" in str(cluster.status("n1")), 0.5)
         self.assertNotIn(BEGUN, log(cluster))
+
+
+class CalmTest(support.ClusterTest):
+    @support.long
+    def test_15_minutes_beside_a_busy_core_quarantine_nobody(self) -> None:
+        cluster = self.cluster(5)
+        checker, keys = self.filled(cluster, 2_000)
+        with load.Load(self.addresses(cluster), keys, checker, seed=support.seed, pause=0.02) as running:
+            subprocess.run(["timeout", str(CALM_SECONDS), "sh", "-c", "while :; do :; done"], check=False)
+        self.report(running.counts, checker)
+        self.assertNotIn(BEGUN, log(cluster))
+        self.assert_true_to(checker, cluster)

@@ -161,8 +161,8 @@ package final class EventLog: Sendable {
         case .leftBehind(let slices):
             logger.warning("stopping before all slices were handed off", metadata: ["slices": "\(slices)"])
         case .quarantined(let name, let evidence):
-            logger.warning("a sick node was quarantined", metadata: ["node": "\(name)", "evidence": "\(evidence)"])
-        case .quarantineEnded(let name): logger.notice("a quarantine has ended", metadata: ["node": "\(name)"])
+            logger.warning("a sick node was quarantined", metadata: ["member": "\(name)", "evidence": "\(evidence)"])
+        case .quarantineEnded(let name): logger.notice("a quarantine has ended", metadata: ["member": "\(name)"])
         case .keptItemsDiscarded(let reason):
             logger.warning("starting empty: the previous items cannot be used", metadata: ["reason": "\(reason)"])
         case .stalled(let milliseconds):
