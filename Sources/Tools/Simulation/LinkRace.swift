@@ -66,6 +66,8 @@ struct LinkRaceScript {
     private func loseRelay() {
         guard let relay = world.connections.last(where: { $0.relay != nil && $0.atOpener.isOpen })?.relay?.node.index
         else { return world.fail("a race cannot go on: no connection is relayed") }
+        // The voters forget the end of the direct connections meanwhile.
+        if race == .relayCrashes { world.run(milliseconds: 3 * Self.recoveryMilliseconds) }
         let wasBlamed = isAnEndBlamed
         if race == .relayCrashes { world.crash(relay) } else { world.pause(relay) }
         world.run(milliseconds: Self.promptMilliseconds)
