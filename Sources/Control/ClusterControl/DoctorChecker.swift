@@ -50,7 +50,7 @@ package struct CheckedMember: Hashable, Sendable {
 /// What a doctor check has shown.
 package struct DoctorCheck: Hashable, Sendable {
     /// The node that checked: its own record.
-    package var own: MemberRecord
+    package let own: MemberRecord
     package var settings: String
     /// All of them, as lines `key = value`.
     package var allSettings = ""
@@ -64,14 +64,14 @@ package struct DoctorCheck: Hashable, Sendable {
     /// Its seeds, and what became of them.
     package var seeds: [MembershipSeeking.Contact] = []
     /// Wall clocks that are further apart than so many milliseconds are worth a finding.
-    package var clockDistanceMax: UInt64
+    package let clockDistanceMax: UInt64
     /// How long was waited for answers, in milliseconds.
     package var waitedMilliseconds: UInt64 = 0
     /// An upgrade is pending, so members may run different releases.
     package var isUpgrading = false
     /// The cluster's condition at the end. The shell adds it, because it includes the workers' failed requests.
     package var condition: ClusterCondition?
-    var pathFindings: [DoctorFinding] = []
+    private(set) var pathFindings: [DoctorFinding] = []
 
     package mutating func add(_ survey: PathSurvey) {
         pathFindings = survey.findings

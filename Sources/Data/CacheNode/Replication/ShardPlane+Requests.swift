@@ -76,7 +76,7 @@ extension ShardPlane {
         guard level != .none, turn.mayServe else { return .elsewhere(hint(local)) }
         turn.usedLease = true
         guard level != .reads else {
-            states[local].hasDeferredWrite = true
+            states[local].noteDeferredWrite()
             return .elsewhere(.none)
         }
         guard replies.hasRoom else { return .later }
@@ -346,7 +346,7 @@ extension ShardPlane {
     ) -> FlushExecution {
         let local = slice - slices.lowerBound
         let level = services.level(local)
-        if level == .reads { states[local].hasDeferredWrite = true }
+        if level == .reads { states[local].noteDeferredWrite() }
         guard level == .alone || level == .replicated, turn.mayServe, replies.hasRoom else {
             return .elsewhere
         }

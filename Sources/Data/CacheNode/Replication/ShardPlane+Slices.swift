@@ -101,11 +101,10 @@ extension ShardPlane {
         if state.pointee.awaitsReaders { waiting = .time }
         let isBlocked = view.isPrimary && services.level(local) == .reads
         if isBlocked || state.pointee.awaitsReplicas {
-            state.pointee.waitsSince = state.pointee.waitsSince ?? turn.now.instant
+            state.pointee.beginWait(now: turn.now.instant)
             waiting = .time
         } else {
-            state.pointee.waitsSince = nil
-            state.pointee.hasDeferredWrite = false
+            state.pointee.endWait()
         }
         schedule[local] = waiting
     }

@@ -37,9 +37,9 @@ struct SliceState {
     var source: InStream?
     var earlyOffer: EarlyOffer?
     /// Since when the node waits for replicas before it serves, or before it takes writes.
-    var waitsSince: Instant?
+    private(set) var waitsSince: Instant?
     /// Whether a write was turned away during that wait.
-    var hasDeferredWrite = false
+    private(set) var hasDeferredWrite = false
     /// Since when the node serves it, where it does.
     var servingSince = Instant(nanoseconds: 0)
     /// Whether answers wait until a replica that is none any more answers no reads.
@@ -48,6 +48,12 @@ struct SliceState {
     private(set) var isRecovered = false
     /// Versions from here on came in tentative entries; `max` if the last write did not.
     private(set) var tentativeVersion = UInt64.max
+
+    mutating func beginWait(now: Instant) { waitsSince = waitsSince ?? now }
+
+    mutating func noteDeferredWrite() { hasDeferredWrite = true }
+
+    mutating func endWait() { (waitsSince, hasDeferredWrite) = (nil, false) }
 
     /// An entry has brought versions from `version` on.
     @inline(__always)
