@@ -99,6 +99,19 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
         #expect(rig.value() == (hasSingleMiss ? nil : "v"))
     }
 
+    @Test(arguments: ["set", "add"])
+    func `a stale value does not last if threads on one connection look like a double check`(verb: String) {
+        let rig = makeRig(.primary)
+        let shared = rig.client()
+        for value in ["1", "2", "old"] {
+            rig.ask(shared, delete + get + get)
+            rig.set(shared, value, verb: verb)
+        }
+        rig.set(shared, "new", verb: verb)
+        rig.pass(1000)
+        #expect(rig.value() == nil)
+    }
+
     @Test(arguments: CacheAsideRoute.allCases)
     func `reads of a prefix stop waiting after timeouts, until a wait would have paid`(route: CacheAsideRoute) {
         let rig = makeRig(route)

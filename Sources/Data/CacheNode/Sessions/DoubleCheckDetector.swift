@@ -18,8 +18,11 @@ struct DoubleCheckDetector {
     }
 
     /// Returns whether the refill is taken to belong to the connection's last miss, and to no older one.
-    mutating func noteRefill(_ hash: UInt64, isOwn: Bool) -> Bool {
-        roundsLeft = isOwn && isRepeated && hash == self.hash ? max(roundsLeft, 1) - 1 : Self.laterRounds
+    ///
+    /// - Parameter isOwnSet: it is a `set` with a miss on this connection. If that miss was another thread's after all, that
+    ///   thread's `set` replaces the value, which an `add` would not.
+    mutating func noteRefill(_ hash: UInt64, isOwnSet: Bool) -> Bool {
+        roundsLeft = isOwnSet && isRepeated && hash == self.hash ? max(roundsLeft, 1) - 1 : Self.laterRounds
         self.hash = 0
         return roundsLeft == 0
     }

@@ -189,7 +189,7 @@ struct RefillMatcher: ~Copyable {
         (entry.pointee.frame.bound, entry.pointee.frame.oldestBound) = (match?.bound ?? 0, match?.oldestBound ?? 0)
         // Either this `set` or the one that took its miss is an update. As a delete, it is right in both cases.
         if isTaken, isSet { entry.pointee.frame.exptime = -1 }
-        if storage.pointee.refills.doubleChecks.noteRefill(hash, isOwn: match?.isOwn == true),
+        if storage.pointee.refills.doubleChecks.noteRefill(hash, isOwnSet: isSet && match?.isOwn == true),
             rules.recognizesDoubleChecks
         {
             entry.pointee.frame.oldestBound = entry.pointee.frame.bound
