@@ -200,11 +200,36 @@ import Testing
         voters.run(rounds: 3)
         others.run(rounds: 3)
         (voters.clocks[1], voters.clocks[2], voters.errors) = (others.clocks[1], others.clocks[2], [0, -3000, -3000])
+        // The round that it has missed.
+        voters.elapsed += 200
         for _ in 0..<20 {
             voters.run()
             #expect(voters.clocks.map(\.isAhead) == [true, false, false])
         }
         voters.run(rounds: 15)
         #expect(voters.clocks.allSatisfy { !$0.isAhead })
+    }
+
+    @Test(arguments: [100, 1000])
+    func `a node is ahead only if its time pauses well after that of the others`(delay: Int64) {
+        var clock = ClusterClock()
+        var wasAhead = false
+        // From 2 s on, the others' own times are 5 s back. This node has confirmed that at 4 s.
+        for elapsed in stride(from: Int64(1000), through: 8000, by: 50) {
+            let (instant, time) = (Instant(nanoseconds: UInt64(elapsed) * 1_000_000), UInt64(Self.epoch + elapsed))
+            let lease = instant.advanced(byMilliseconds: 700)
+            _ = clock.read(Now(instant: instant, unixMilliseconds: time), leaseUntil: lease)
+            let stamp = ClockStamp(
+                clusterMilliseconds: elapsed < 4000 - delay ? time : time - 5000,
+                ownMilliseconds: elapsed < 2000 ? time : time - 5000
+            )
+            for other: UInt64 in [2, 3] {
+                let voters = ClusterClock.Voters(count: 3, includesSelf: true)
+                _ = clock.hear(stamp, from: NodeID(high: 0, low: other), voters: voters, leaseUntil: lease)
+            }
+            wasAhead = wasAhead || clock.isAhead
+        }
+        #expect(clock.now.unixMilliseconds == UInt64(Self.epoch + 4000))
+        #expect(wasAhead == (delay == 1000) && clock.isAhead == wasAhead)
     }
 }

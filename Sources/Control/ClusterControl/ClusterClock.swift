@@ -47,6 +47,8 @@ package struct ClusterClock: Sendable {
         var heardAt: Instant
         var own: Int64
         var cluster: Int64?
+        /// The latest cluster time in its stamps. A stamp shows a correction backwards at once, but the voter's time pauses.
+        var reachedMilliseconds: UInt64
     }
 
     /// A wall clock that gains more on the monotonic clock between two readings indicates a pause.
@@ -165,18 +167,17 @@ package struct ClusterClock: Sendable {
         if leaseUntil.nanoseconds > 0 { hasServed = true }
         let instant = wall.instant
         let origin = { Now(instant: instant, unixMilliseconds: $0).origin }
-        samples.removeAll { $0.node == node || instant.milliseconds(since: $0.heardAt) > Self.sampleMilliseconds }
+        samples.removeAll { instant.milliseconds(since: $0.heardAt) > Self.sampleMilliseconds }
+        let reached = timeReached(by: node, stamp)
+        samples.removeAll { $0.node == node }
         if samples.isEmpty, let lead, instant.milliseconds(since: lead.since) > 2 * Self.confirmationMilliseconds {
             self.lead = nil
         }
         let cluster = stamp.clusterMilliseconds == 0 ? nil : origin(stamp.clusterMilliseconds)
         // A single voter hears no stamps and never moves to its own time, so the other nodes must not move there either.
         let own = (voters.count == 1 ? cluster : nil) ?? origin(stamp.ownMilliseconds)
-        samples.append(Sample(node: node, heardAt: instant, own: own, cluster: cluster))
-        let behind = samples.count { setting.origin - ($0.cluster ?? setting.origin) > Self.lagMilliseconds }
-        isAhead =
-            hasServed
-            && (2 * behind > samples.count || (isAhead && time(from: setting.origin) < setting.floorMilliseconds))
+        samples.append(Sample(node: node, heardAt: instant, own: own, cluster: cluster, reachedMilliseconds: reached))
+        isAhead = hasServed && isAheadOfMost(isAhead ? now.unixMilliseconds : time(from: setting.origin))
 
         let correction = target(voters) - setting.origin
         if hasServed, correction < -Self.toleranceMilliseconds, leaseUntil > instant {
@@ -190,6 +191,21 @@ package struct ClusterClock: Sendable {
         if !hasServed { holdAtCheckpoint() }
         setting.pausedMilliseconds += UInt64(clamping: correction)
         return correction > Self.lagMilliseconds && leaseUntil > instant ? notePause(leaseUntil: leaseUntil) : .publish
+    }
+
+    /// After a restart or a step back, a voter's earlier stamps no longer count.
+    private func timeReached(by node: NodeID, _ stamp: ClockStamp) -> UInt64 {
+        let before = samples.first { $0.node == node }?.reachedMilliseconds ?? 0
+        let isPaused = (1...Self.holdMillisecondsMax).contains(Int64(before) - Int64(stamp.clusterMilliseconds))
+        return isPaused ? before : stamp.clusterMilliseconds
+    }
+
+    private func isAheadOfMost(_ milliseconds: UInt64) -> Bool {
+        let behind = samples.count { sample in
+            guard let origin = sample.cluster else { return false }
+            return milliseconds > max(time(from: origin), sample.reachedMilliseconds) + UInt64(Self.lagMilliseconds)
+        }
+        return 2 * behind > samples.count
     }
 
     /// The origin that the two rules give. There is at least one sample.
