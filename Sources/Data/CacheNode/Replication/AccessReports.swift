@@ -4,23 +4,23 @@ import PeerProtocol
 
 // Access hints, from a slice's primary to its replicas, and back where replicas answer reads.
 //
-// Problem. A replica sees writes and no reads. From writes alone it evicts what its primary keeps, and a takeover would
-// begin with a cold cache. The simple ideas fail: asking the replicas to read as well doubles the work of every get, and
-// a list of what is hot, sent when the replica takes over, comes after the items have gone.
+// Problem. A replica sees writes but no reads, so it would evict items that its primary keeps, and a failover would
+// start with a cold cache. Repeating reads at the replicas would double the cost of every get, and a list of hot keys
+// sent at the failover would arrive after the evictions.
 //
-// Idea. The store notes the hash of an item whenever a read raises its frequency, which has two bits and so changes on
-// a part of the reads only. The clock's turn takes what was noted and tells whoever replicates the item's slice; there the
-// frequency rises in the same way. Nothing waits for a hint: one that is lost, late, repeated or for somebody else
-// changes what a replica evicts, never what it answers.
+// Approach. The store records an item's hash whenever a read raises its frequency. That has two bits, so only some
+// reads change it. The timer tick sends the hashes to the slice's replicas, which raise the frequency too. Nothing
+// waits for a hint: a lost, late, duplicate or misdirected one affects what a replica evicts, never which value it
+// returns.
 
 /// Sends a shard's reads to the other nodes that have its slices, and applies theirs.
 struct AccessReports: ~Copyable {
-    /// Hashes after which they are told at once, and not only when `accessesMilliseconds` have passed. Each time
-    /// wakes the replication thread of every replica, while the longer a replica waits the more it evicts that is read.
+    /// This many hashes are sent without waiting for `accessesMilliseconds`. Each batch wakes the replication thread of
+    /// every replica, but the longer hints are delayed, the more hot items a replica evicts.
     static let accessesBatch = 128
     /// For how many milliseconds fewer hashes may wait. Longer: fuller frames, and replicas that lag more.
     static let accessesMilliseconds: UInt64 = 50
-    /// Hashes that a replica notes under one hold of its lock, at most.
+    /// The most hints that a replica applies per lock acquisition.
     static let accessesRunMax = 64
     /// A node for which more bytes than this are unsent gets no hints. It is twice the largest resync window, because a
     /// node evicts most while it resyncs.
@@ -28,13 +28,13 @@ struct AccessReports: ~Copyable {
 
     private static let severalPeers = PeerNumber(.max)
 
-    /// To whom the writes of each slice flow that is served here: nobody, one member, or `severalPeers`; and how many have
-    /// somebody.
+    /// The recipient of each slice's hints: `none`, one member, or `severalPeers`. `copiedCount` is the number of
+    /// slices that have one.
     private var listeners: SliceColumn<PeerNumber>
     private var copiedCount = 0
-    /// Whose stream is followed, by the member's number; 0: nobody's.
+    /// For each slice, the peer number of the primary whose stream this node follows; 0 if there is none.
     private var sources: SliceColumn<UInt32>
-    /// When reads that replicas were not told of yet are told, however few.
+    /// When pending hints are sent, however few there are.
     private var accessesDueAt = Instant(nanoseconds: 0)
     private var recent: RecentReads
     private let firstSlice: Int
@@ -50,13 +50,13 @@ struct AccessReports: ~Copyable {
     @inline(__always)
     var hasListeners: Bool { copiedCount > 0 }
 
-    /// The primary whose stream this node follows; nobody if there is none.
+    /// The primary whose stream this node follows; `none` if there is no stream.
     func source(_ local: Int) -> PeerNumber { PeerNumber(sources[local]) }
 
-    /// Visits the nodes that hear of a slice's reads.
+    /// Visits the nodes that receive a slice's access hints.
     @inline(__always)
     func forEachListener(_ local: Int, _ states: UnsafePointer<SliceState>, _ visit: (PeerNumber) -> Void) {
-        // Most slices have one replica: what else is known of them is not looked at.
+        // Most slices have one replica, and then the slice's state need not be read.
         switch listeners[local] {
         case .none: break
         case Self.severalPeers: for stream in states[local].streams.all where stream.isFlowing { visit(stream.peer) }
@@ -73,7 +73,7 @@ struct AccessReports: ~Copyable {
         return result
     }
 
-    /// Follows from a change of role or streams: whether replicas elsewhere have to be told of the slice's reads.
+    /// Updates the recipient of a slice's hints, after a change of its role or streams.
     ///
     /// - Parameters:
     ///   - source: the primary whose stream this node follows.
@@ -90,8 +90,8 @@ struct AccessReports: ~Copyable {
         listeners[local] = peer
         let records = copiedCount > 0 || expectsReplicas
         guard store.recordsAccesses != records else { return }
-        // A shard without replicas elsewhere pays nothing for a read; and what it noted for replicas that are gone is
-        // nobody's any more.
+        // Without replicas, reads are not recorded and so cost nothing extra. Hints that were recorded for former
+        // replicas are discarded.
         store.recordsAccesses = records
         store.takeAccesses { _ in }
     }
@@ -99,7 +99,7 @@ struct AccessReports: ~Copyable {
     /// Makes the next `send` report all reads.
     mutating func hurry() { accessesDueAt = Instant(nanoseconds: 0) }
 
-    /// Tells the replicas of what was read since the last time, where that is enough or long enough ago.
+    /// Sends the pending hints if there are enough of them, or if they are due.
     mutating func send(
         from store: inout Shard,
         _ states: UnsafePointer<SliceState>,
@@ -114,7 +114,7 @@ struct AccessReports: ~Copyable {
         store.takeAccesses { hashes = Array($0) }
         for hash in hashes { listeners.prefetch(Slice.index(of: hash) - firstSlice) }
         for hash in hashes { recent.note(hash) }
-        // By peer, in the order in which they come up: a few of them, so that looking through all is fine.
+        // By peer, in order of first appearance. There are few, so a linear search is enough.
         var batches: [(peer: PeerNumber, hashes: [UInt64])] = []
         func note(_ hash: UInt64, for peer: PeerNumber) {
             if let index = batches.firstIndex(where: { $0.peer == peer }) {
@@ -160,8 +160,8 @@ struct AccessReports: ~Copyable {
         }
     }
 
-    /// Reads that a peer has told of, all of this shard's slices. They count where the peer is the primary that this
-    /// node replicates, or a replica that answers reads; elsewhere they are late, and nothing follows.
+    /// Applies a peer's hints, which are all for this shard's slices. They count if the peer is the slice's primary, or
+    /// a replica that serves reads. Other hints are outdated and are ignored.
     func receive(
         _ accesses: AccessesFrame,
         _ range: Range<Int>,

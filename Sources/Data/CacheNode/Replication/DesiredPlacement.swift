@@ -6,9 +6,9 @@ import SliceTable
 struct DesiredPlacement {
     /// The desired placement; nil until this node has received one.
     private var desired: (own: PeerNumber, ownerCount: Int, owners: [PeerNumber])?
-    /// The node is about to end, and gives away what it has.
+    /// The node is shutting down, and hands off its slices.
     private(set) var isStopping = false
-    /// The node gives away its slices too, but keeps their items as the base of a later resync.
+    /// A quarantined node also hands off its slices, but keeps their items as the base of a later resync.
     var isQuarantined = false
     private let substitutesOwners: Bool
 

@@ -4,7 +4,7 @@ import ClusterCore
 /// The replication thread's part in the disk tier: it runs the `DiskCleaner`, reads the records for the shards' `DiskJob`s, and
 /// resumes the streams that were held back.
 struct DiskWork {
-    /// Of the jobs whose records are being read; one more is started while it is not reached.
+    /// The limit on the record bytes of running jobs. Another job starts as long as the total is below it.
     private static let runningBytesMax = 4 << 20
 
     private let log: DiskLog

@@ -1,6 +1,6 @@
 import CacheStore
 
-/// Slices whose content nobody may see again and which are emptied step by step.
+/// Slices whose items must never be served again, and are removed incrementally.
 struct DropQueue {
     /// The most items that one step removes; it bounds how long the shard's lock is held.
     static let stepItemsMax = 2048

@@ -3,10 +3,10 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// A primary's stream to one replica, or to a node that is to be one.
+/// A primary's stream to one replica, which may not be in sync yet.
 struct OutStream {
     enum State {
-        /// Nothing is sent before the other says what it has.
+        /// Nothing is sent until the replica has responded to the offer.
         case offered(StreamWatermark, since: Instant)
         /// Sending the content.
         case copying(ResyncSender)
@@ -14,7 +14,7 @@ struct OutStream {
         case pulled
         /// All content is sent.
         case finishing
-        /// The other has all that was there before the stream.
+        /// The replica has all content from before the stream began.
         case following
     }
 
@@ -52,7 +52,7 @@ struct OutStreams {
     private(set) var all: [OutStream] = []
     /// See `EntryFrame.isTentative`.
     var areEntriesTentative = false
-    /// No offers before this moment: somebody refused.
+    /// After a replica has refused an offer, no offers are made before this time.
     private var retryAt = Instant(nanoseconds: 0)
 
     /// The number of replicas that are not known to have the content from before their streams.
@@ -158,7 +158,7 @@ struct OutStreams {
         _ turn: inout Turn,
         _ write: (inout ByteBuffer) -> EntryFrame.Kind
     ) {
-        // The payload is written once, into the first frame; the others copy it. What differs stands before it.
+        // The payload is encoded once, in the first frame, and copied to the others. Only the headers differ.
         var payload: Range<Int>?
         var kind = EntryFrame.Kind.stored
         for index in all.indices where all[index].isFlowing {

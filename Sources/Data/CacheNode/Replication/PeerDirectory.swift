@@ -2,31 +2,31 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// What a shard knows of the members' generations: it changes seldom, and is asked several times whenever a slice is
-/// looked at.
+/// A shard's view of the members, by generation. It changes rarely, and is read several times for each slice that is
+/// visited.
 struct PeerDirectory: Sendable {
     struct Peer: Sendable {
         var nodeGeneration: NodeGeneration
-        /// Where the log's table has it; nil: it does not take part yet.
+        /// Its slot in the log's table; nil if the log has not recorded it yet.
         var slot: NodeSlot?
         /// Whether every connection to it works, and it is not known to be down.
         var isReachable: Bool
-        /// Since when not.
+        /// When it became unreachable.
         var unreachableSince: Instant?
-        /// It said that it stops: what it has counts until then, and it is given nothing new.
+        /// It has announced its shutdown. Its replicas still count, but it gets no new slices.
         var isStopping: Bool
-        /// When a replica there was late the last time.
+        /// When one of its replicas was last late.
         var lateAt: Instant?
-        /// What the last turn of the clock found.
+        /// Whether it counted as late at the last timer tick.
         var isLate = false
 
         /// Whether it can be given slices that it does not have.
         var canResync: Bool { isReachable && !isStopping }
     }
 
-    /// What slices ask of the member in a slot.
+    /// The status of the member in a slot, as far as the slices need it.
     struct SlotMember: Sendable {
-        /// Nobody where this node does not know the generation in the slot.
+        /// `none` if this node does not know the generation in the slot.
         var number = PeerNumber.none
         /// See `Requester`.
         var tag: UInt32 = 0
@@ -50,7 +50,7 @@ struct PeerDirectory: Sendable {
     private var streamed: Set<PeerNumber> = []
     /// By the slot of the member's generation.
     private var statistics: [PeerStatistics] = []
-    /// Something is to go on without a replica, as soon as the voters have answered this node once more.
+    /// Whether a slice waits for the next lease renewal in order to continue without a replica.
     private var wantsLease = false
     /// What a worker has recorded in this shard, and that together with what all had recorded by the last tick.
     private(set) var recordedProgress = ReplicaProgress()
@@ -150,7 +150,7 @@ struct PeerDirectory: Sendable {
     private mutating func refresh(slot: NodeSlot) {
         while places.count <= Int(slot) { places.append(SlotMember()) }
         places[Int(slot)] = SlotMember()
-        // Of two generations in a slot the later one is there now.
+        // If two generations have had the slot, the later one has it now.
         guard let number = slots.lastIndex(of: slot).map({ PeerNumber(UInt32($0)) }), let peer = members[number] else {
             return
         }
@@ -197,7 +197,7 @@ struct PeerDirectory: Sendable {
             if let at = peer.lateAt {
                 let isOver = context.now.instant.milliseconds(since: at) >= lateMilliseconds
                 if isOver { members[number]?.lateAt = nil }
-                // The lease tells whether it is the other that is late, or this node that is cut off.
+                // A renewed lease proves that the replica is late, rather than this node cut off.
                 let renewed = at.advanced(byMilliseconds: leaseMilliseconds)
                 isLate = isLate || (!isOver && (peer.isLate || context.leaseUntil >= renewed))
                 if !isLate, !isOver { wantsLease = true }
@@ -210,8 +210,8 @@ struct PeerDirectory: Sendable {
         return changed
     }
 
-    /// Whether something has waited for a replica for too long, and it is not this node that is cut off: it has had its
-    /// lease renewed since. What it gives up alone could be lost with it, though the replica has all.
+    /// Whether a wait for a replica is overdue, and a lease renewal since then proves that this node is not cut off. A
+    /// node that is cut off must not drop a healthy replica, or the slice could be lost with the node.
     mutating func isOverdue(_ since: Instant, _ context: Context) -> Bool {
         guard context.now.instant.milliseconds(since: since) >= writeDeadlineMilliseconds else {
             return false
@@ -221,7 +221,7 @@ struct PeerDirectory: Sendable {
         return false
     }
 
-    /// Whether something waits for the node's lease to be renewed, once.
+    /// Returns whether something waits for a lease renewal, and clears the flag.
     mutating func takeWantsLease() -> Bool {
         defer { wantsLease = false }
         return wantsLease

@@ -4,17 +4,17 @@ import DequeModule
 import PeerProtocol
 import SliceTable
 
-/// An answer that waits until the replicas have a write: the client's own, which has taken effect here, or another that the
-/// answer shows.
+/// A reply that waits until the replicas have a write: either the client's own, which has been applied here, or another
+/// one that the reply would reveal.
 struct PendingAnswer {
-    /// Replicas must be so far.
+    /// The stream position that the replicas must acknowledge.
     var position: UInt64
-    /// Of a write that replicas may lack until then.
+    /// The version of a write that replicas may lack until then.
     var version: UInt64
     var origin: Origin
     var reply: Reply
     var since: Instant
-    /// The replica that tells who asked, as soon as it has the write.
+    /// The replica that replies directly to the coordinator once it has the write.
     var answerer: NodeSlot?
 }
 
@@ -23,7 +23,7 @@ struct PendingReplies: ~Copyable {
     /// The replies of one slice, oldest first. It is stored in the `SliceState`, which a write has in the cache already.
     struct Queue {
         fileprivate var answers: Deque<PendingAnswer> = []
-        /// A replica that has answered by itself since it was asked last what it has.
+        /// A replica that has replied on the primary's behalf since it was last asked for an acknowledgement.
         fileprivate var taciturn: NodeSlot?
 
         var isEmpty: Bool { answers.isEmpty }
@@ -76,7 +76,7 @@ struct PendingReplies: ~Copyable {
     @inline(__always)
     func prefetch(_ local: Int) { underWay.prefetch(local) }
 
-    /// An answer waits for all writes of the slice so far, of which `version` is one that no replica is known to have.
+    /// Holds a reply until the slice's writes so far are replicated. `version` is one of the unacknowledged writes.
     mutating func suspend(
         _ local: Int,
         _ state: inout SliceState,
@@ -106,8 +106,8 @@ struct PendingReplies: ~Copyable {
         count += 1
     }
 
-    /// Answers what every replica that counts has. Only under a valid lease: who has none may hear late that a replica
-    /// has ended, and would answer what nobody else has. `replica`: whose acknowledgement has come.
+    /// Releases the replies whose writes all awaited replicas have. `replica` sent the acknowledgement. It needs a
+    /// lease: without one, a node may learn late that a replica was fenced, and confirm a write that only it has.
     mutating func complete(
         _ local: Int,
         _ state: inout SliceState,
@@ -125,7 +125,7 @@ struct PendingReplies: ~Copyable {
             let waited = turn.now.instant.nanoseconds(since: first.since)
             longestWaitNanoseconds = max(longestWaitNanoseconds, waited)
             if let replica { peers.recordWait(nanoseconds: waited, for: replica) }
-            // Where the replica that was to answer is gone, it may have said nothing.
+            // Skip the reply only if the replica has sent it. One that was removed may not have.
             if let answerer = first.answerer, state.has(answerer, upTo: first.position) { continue }
             turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
         }

@@ -1,15 +1,15 @@
 import ClusterCore
 import SliceTable
 
-/// The primary's part of reads at replicas: which answers wait until somebody else can answer reads no more.
+/// The primary's side of replica reads: it delays replies until a removed replica can no longer serve reads.
 ///
-/// Every write waits for the replicas that the log names, so these never show an older value. One that the log names no
-/// more may not have heard of it, and answers on as long as a permit lasts.
+/// Every write waits for the in-sync replicas, so those never return a stale value. A replica that the log has removed
+/// may not know that yet, and keeps serving reads until its permit expires.
 struct ReaderWatch: Sendable {
     /// A replica that the log has removed from a slice.
     private struct Loss {
         var replica: NodeSlot
-        /// The entry that did it.
+        /// The index of the log entry that removed it.
         var index: UInt64
         var at: Instant
         /// Until when it may answer; nil while this node does not serve the slice.
@@ -20,12 +20,12 @@ struct ReaderWatch: Sendable {
     private let memoryMilliseconds: UInt64
     /// The longest that a permit lasts by this node's clock.
     private let permitMilliseconds: UInt64
-    /// Until when this node has let the node in a slot answer.
+    /// When the read permit expires that this node has granted to each slot.
     private var permits: [NodeSlot: Instant] = [:]
     /// By slice, without empty lists. A fenced node can leave thousands at once.
     private var losses: [Int: [Loss]] = [:]
     private var changedIndex: UInt64 = 0
-    /// Nodes that answer no reads from replicas, by their own word.
+    /// Nodes that have reported that they serve no replica reads.
     private var others: Set<NodeSlot> = []
 
     init(_ configuration: ReplicationConfiguration) {
@@ -35,7 +35,7 @@ struct ReaderWatch: Sendable {
 
     var isEmpty: Bool { losses.isEmpty }
 
-    /// A node says whether it may answer reads from replicas.
+    /// Records whether a node may serve replica reads.
     mutating func note(_ replica: NodeSlot, isReader: Bool) {
         if isReader { others.remove(replica) } else { others.insert(replica) }
     }
@@ -45,10 +45,10 @@ struct ReaderWatch: Sendable {
     /// The log has changed a slice that this node served until then.
     mutating func noteChange(at index: UInt64) { changedIndex = max(changedIndex, index) }
 
-    /// Lets a replica answer reads of what this node serves.
+    /// Grants a replica a read permit for the slices that this node serves.
     ///
-    /// - Parameter appliedIndex: up to where that node knows the log.
-    /// - Returns: false where it may take itself for a replica that it is no more, or this node for a primary.
+    /// - Parameter appliedIndex: how far the replica has applied the log.
+    /// - Returns: false if the replica may have missed its own removal or a change of primary.
     mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, now: Instant) -> Bool {
         guard appliedIndex >= changedIndex else { return false }
         permits[replica] = now.advanced(byMilliseconds: permitMilliseconds)
@@ -57,8 +57,8 @@ struct ReaderWatch: Sendable {
 
     /// The log has removed a replica from a slice.
     ///
-    /// - Parameter since: when this node began to serve the slice; nil where it does not. Whoever served it before may have
-    ///   given a permit just then.
+    /// - Parameter since: when this node began to serve the slice; nil if it does not. The previous primary may have
+    ///   granted a permit up to that time.
     mutating func lose(_ replica: NodeSlot, of slice: Int, index: UInt64, servingSince since: Instant?, now: Instant) {
         if others.contains(replica) { return }
         var loss = Loss(replica: replica, index: index, at: now)
@@ -70,14 +70,14 @@ struct ReaderWatch: Sendable {
         losses[slice, default: []].append(loss)
     }
 
-    /// This node serves the slice from now on: without replicas that it, or whoever served before, has lost just now.
+    /// This node begins to serve the slice. Recently removed replicas may have a permit for one more full period.
     mutating func serve(_ slice: Int, now: Instant) {
         for index in losses[slice]?.indices ?? 0..<0 {
             losses[slice]?[index].until = now.advanced(byMilliseconds: permitMilliseconds)
         }
     }
 
-    /// A replica has applied the log up to an index, and answers nothing that it must not.
+    /// A replica has applied the log up to an index, so it knows of its removals until then.
     ///
     /// - Returns: slices that may have waited for it.
     mutating func note(_ replica: NodeSlot, appliedIndex: UInt64) -> [Int] {
@@ -94,12 +94,12 @@ struct ReaderWatch: Sendable {
         return slices
     }
 
-    /// Until when the answers about a slice wait; nil where there is nobody to wait for.
+    /// Until when the slice's replies must wait for removed replicas; nil if there are none.
     func end(of slice: Int) -> Instant? {
         losses[slice]?.lazy.compactMap(\.until).max()
     }
 
-    /// Forgets what is over.
+    /// Discards expired records.
     mutating func advance(to now: Instant) {
         let memory = memoryMilliseconds
         _ = remove { loss in loss.until.map { $0 <= now } ?? (now.milliseconds(since: loss.at) >= memory) }

@@ -92,7 +92,7 @@ struct RecentWrites: ~Copyable {
         isComplete[local] = true
     }
 
-    // MARK: - The question
+    // MARK: - Queries
 
     /// Whether the key may have changed at `moment` or later. Writes of `writer` do not count, unless that is 0.
     @inline(__always)

@@ -3,37 +3,37 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// A replica's part of reads at replicas: what this node may answer in a primary's place, and until when.
+/// The replica's side of replica reads: which reads this node may serve on a primary's behalf, and until when.
 struct ReplicaReading: ~Copyable {
-    /// What a slice's primary lets this node tell of it.
+    /// A read permit from one primary.
     struct Permit {
-        /// Since when, and until when.
+        /// When it was requested, and when it expires.
         var askedAt = Instant(nanoseconds: 0)
         var until = Instant(nanoseconds: 0)
-        /// A turn may use it that begins before.
+        /// Only an event-loop iteration that begins before this time may use it.
         var beginsBefore = Instant(nanoseconds: 0)
         /// See `ReadPermit`.
         var settledVersion: UInt64 = 0
         var unixMilliseconds: UInt64 = 0
-        /// Whether clients wanted to read here what the primary serves, since it was asked last.
+        /// Whether clients have tried to read this primary's slices here since the last permit request.
         var isWanted = false
 
-        /// Whether a value may be told: all replicas have it, and no clock of the primary's has seen its end.
+        /// Whether an item may be served: all replicas have it, and it cannot have expired by the primary's clock.
         func covers(version: UInt64, expiry: UInt32, now: Instant) -> Bool {
             guard version < settledVersion else { return false }
-            // The primary's clock is not further than that.
+            // An upper bound of the primary's cluster time.
             let latest = unixMilliseconds + now.milliseconds(since: askedAt) + ReplicaReading.clockMarginMilliseconds
             return expiry == 0 || UInt64(expiry) * 1000 > latest
         }
     }
 
-    /// A slice whose primary's writes come here.
+    /// A slice whose stream this node follows.
     private struct FollowedSlice {
-        /// Nil where there is nothing to tell.
+        /// Nil if this node cannot serve reads of the slice.
         var primary: NodeSlot?
         /// The stream's number.
         var stream: UInt64 = 0
-        /// A permit counts that was asked for since then; nil: none was asked for.
+        /// Only permits requested at this time or later cover the slice; nil until the first request.
         var since: Instant?
     }
 
@@ -70,7 +70,7 @@ struct ReplicaReading: ~Copyable {
         places.deallocate()
     }
 
-    /// Asks for what `permit` reads of a slice.
+    /// Prefetches what `permit` reads of a slice.
     func prefetch(_ local: Int) { Prefetch.read(primaries + local) }
 
     private mutating func makeRoom(for primary: NodeSlot) {
@@ -82,9 +82,9 @@ struct ReplicaReading: ~Copyable {
         permits = larger
     }
 
-    /// This node has all of a slice, and follows its primary on a stream; `primary` is nil where it does not.
+    /// Records that this node has the whole slice and follows its primary's stream; `primary` is nil if it does not.
     ///
-    /// Only what is asked for from now on counts: before, the primary did not wait for this replica, or did not serve.
+    /// Only permits requested from now on count. Earlier, the primary did not wait for this replica, or did not serve.
     mutating func follow(_ local: Int, _ primary: NodeSlot?, stream: UInt64) {
         let old = places[local]
         if old.primary == primary, old.stream == stream { return }
@@ -98,7 +98,7 @@ struct ReplicaReading: ~Copyable {
         primaries[local] = 0
     }
 
-    /// Primaries that are to be asked now.
+    /// Returns the primaries from which to request a permit now.
     mutating func beginRequest(now: Instant) -> [NodeSlot] {
         if areAnyNew {
             areAnyNew = false
@@ -114,7 +114,7 @@ struct ReplicaReading: ~Copyable {
         return asked
     }
 
-    /// A primary lets this node's replicas answer.
+    /// Stores a permit that a primary has granted.
     mutating func take(_ permit: ReadPermit, from primary: NodeSlot) {
         guard Int(primary) < permits.count, permit.askedAt >= permits[Int(primary)].askedAt else { return }
         if let voidedAt, permit.askedAt <= voidedAt { return }
@@ -122,7 +122,7 @@ struct ReplicaReading: ~Copyable {
         permits[Int(primary)] = Permit(
             askedAt: permit.askedAt,
             until: until,
-            // A turn that takes longer than a pause, and so might answer too late, is noticed at its end.
+            // Leaves a margin of one pause. An iteration that still outlasts the permit is detected at its end.
             beginsBefore: permit.askedAt.advanced(
                 byMilliseconds: permitMilliseconds - min(permitMilliseconds, LinkRules.pauseMilliseconds)
             ),
@@ -144,7 +144,7 @@ struct ReplicaReading: ~Copyable {
         for slot in permits.indices { permits[slot].beginsBefore = Instant(nanoseconds: 0) }
     }
 
-    /// What of a slice may be told; nil where its primary is to be asked.
+    /// The permit that covers a slice; nil if the read must go to the primary.
     func permit(_ local: Int, now: Instant) -> UnsafeMutablePointer<Permit>? {
         let primary = primaries[local]
         guard primary > 0 else {
@@ -156,7 +156,7 @@ struct ReplicaReading: ~Copyable {
         return now < permit.pointee.beginsBefore ? permit : nil
     }
 
-    /// Has the slice's primary asked with the next request.
+    /// Includes the slice's primary in the next permit request.
     private func want(_ local: Int) {
         if let primary = places[local].primary { permits[Int(primary)].isWanted = true }
     }

@@ -55,7 +55,7 @@ package enum ReplicationCommand: Sendable {
     case stop
     /// Whether this node is quarantined. It hands off all slices meanwhile.
     case quarantine(Bool)
-    /// Give up all slices for good, and reply with `checkpoint`.
+    /// Stop serving all slices permanently, and reply with `checkpoint`.
     case checkpoint
     /// The node leaves its log, and has no role in any slice.
     case forgetSlices
@@ -110,7 +110,7 @@ package struct ShardSummary: Equatable, Sendable {
 
 /// What the replication plane, or a shard on any thread, tells the control plane.
 package enum ReplicationSignal: Sendable {
-    /// A slice wants something recorded. Signals of different threads may overtake each other.
+    /// A slice proposes a log entry. Signals of different threads may overtake each other.
     case proposes(ServingState.Proposal, slice: Int, logNumber: Int)
     /// A reply has waited too long for a replica on that member.
     case late(PeerNumber)

@@ -1,10 +1,10 @@
 import CacheStore
 package import PeerProtocol
 
-/// An answer that owns its bytes.
+/// A reply that owns its bytes.
 package struct Reply: Sendable {
     package var head: ReplyHead
-    /// Nil where it is empty, as it is for most writes: references to an empty array are counted as well.
+    /// Nil if empty, as for most writes, because even an empty array is reference counted.
     private let bytes: [UInt8]?
 
     var valueBytes: Int { bytes?.count ?? 0 }

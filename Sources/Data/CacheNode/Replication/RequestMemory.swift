@@ -3,14 +3,14 @@ import ClusterCore
 import DequeModule
 import PeerProtocol
 
-/// What became of writes that other nodes asked for.
+/// The outcomes of forwarded writes, for the deduplication of retries.
 ///
-/// Where an answer is lost with its connection or its primary, the write is asked for again, and must not take effect twice:
-/// others may have written in between. So the primary notes what it did, and its replicas do the same, since one of them may
-/// be the next primary. What is not found was never carried out, unless it is older than all that is still known. A read
-/// that named a winner is noted too, or nobody would make the value.
+/// If a reply is lost with its connection or primary, the write is retried. It must not apply twice, because others may
+/// have written in between. So the primary records each outcome, and so do its replicas, which may become primary. A
+/// request that is not found was never executed, unless it is older than the records. A read that selected a winner is
+/// recorded too, or no client would recompute the value.
 struct RequestMemory: Sendable {
-    /// Nobody asks again for so long, in milliseconds.
+    /// How long outcomes are kept. No request is retried for this long.
     static let keptMilliseconds: UInt64 = 10_000
 
     /// Stands in place of a slice's number if more follows in a checkpoint. Release 0.3 does not read it.
@@ -41,7 +41,7 @@ struct RequestMemory: Sendable {
     private var firstNumber = 1
     /// For each slice, the number of its newest link, or 0.
     private var newest: [Int]
-    /// Everything after this is known.
+    /// The records are complete from this time on.
     private var knownSince = Instant(nanoseconds: 0)
     /// For each slice, since when its requests have been recorded.
     private var recordedSince: [Instant]
@@ -111,7 +111,7 @@ struct RequestMemory: Sendable {
         }
     }
 
-    /// The slice's content is another node's from now on, and so is what became of requests. Reads what `append` wrote.
+    /// Replaces a slice's records by those of the node that it is resynced from. Reads what `append` wrote.
     mutating func replace(_ slice: Int, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
         for index in indices(of: slice) { links[index].isReplaced = true }
         newest[slice - firstSlice] = 0

@@ -19,8 +19,8 @@ struct ResyncReceiver {
 
     init(progress: PullProgress? = nil) { self.progress = progress }
 
-    /// What there is of the slice; nothing where that is too long to be told. Keys that share a hash are left out, because
-    /// a confirmation could mean either.
+    /// The hashes and versions of the slice's items; empty if there are more than `countMax`. Keys that share a hash
+    /// are left out, because a confirmation could mean either.
     static func inventory(of slice: Int, in store: borrowing Shard, countMax: Int, now: Now) -> [InventoryEntry] {
         var inventory: [InventoryEntry] = []
         var cursor: UInt64? = 0

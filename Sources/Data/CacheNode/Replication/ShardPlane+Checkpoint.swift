@@ -5,8 +5,8 @@ import SliceTable
 // A shard's items outlive the process together with what says how current they are: each slice's watermark and empty epoch.
 
 extension ShardPlane {
-    /// Makes a checkpoint and gives up every slice. Both happen under one hold of the shard's lock, so the checkpoint has
-    /// every write that this node ever acknowledged.
+    /// Makes a checkpoint and stops serving all slices. Both happen under one acquisition of the shard's lock, so the
+    /// checkpoint has every write that this node ever acknowledged.
     ///
     /// - Parameter spare: an empty store, which is exchanged for the shard's. Unmapping takes long, so the caller destroys
     ///   that one after it has released the lock.

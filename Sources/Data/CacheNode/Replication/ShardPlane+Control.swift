@@ -3,12 +3,12 @@ package import ClusterCore
 import PeerProtocol
 package import SliceTable
 
-// What the replication plane tells a shard and asks of it.
+// The replication plane's commands and queries to a shard.
 
 extension ShardPlane {
     // MARK: - Members
 
-    /// Tells where the log's table has a member's generation, whether anything reaches it, and whether it is about to stop.
+    /// Updates a member's slot in the log's table, whether it is reachable, and whether it is about to stop.
     package mutating func setPeer(
         _ peer: PeerNumber,
         _ nodeGeneration: NodeGeneration,
@@ -19,7 +19,7 @@ extension ShardPlane {
         isQuarantined: Bool = false,
         now: Instant
     ) {
-        // Of one that has ended it counts what it was.
+        // A fenced member has no slot, and keeps its last recorded status.
         if let slot { readers.note(slot, isReader: readsReplicas && !isStopping) }
         let oldSlot = peers.slot(of: peer)
         let isChanged = peers.update(
@@ -35,7 +35,7 @@ extension ShardPlane {
         if isChanged { for slot in [oldSlot, slot] { schedule.markDue(peer, slot: slot) } }
     }
 
-    /// A member's generation is over: nothing can come from it.
+    /// Removes a member's generation that has ended. No more frames can arrive from it.
     package mutating func forgetPeer(_ peer: PeerNumber, _ turn: inout Turn) {
         peers.markUnreachable(peer)
         interrupt(peer, &turn)
@@ -43,10 +43,10 @@ extension ShardPlane {
         peers.remove(peer)
     }
 
-    /// What passed between this shard and a member; nothing once its generation has ended.
+    /// This shard's replication statistics for a member; empty once its generation has ended.
     package func statistics(of peer: PeerNumber) -> PeerStatistics { peers.statistics(of: peer) }
 
-    /// A connection with a member ended: what was on its way to it or from it may be lost, so all streams begin anew.
+    /// A connection with a member has closed. Frames in either direction may be lost, so all streams with it restart.
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {
         guard let node = peers[peer]?.nodeGeneration.node else { return }
         let mayHaveStreams = peers.takeStreams(to: peer)
@@ -60,7 +60,7 @@ extension ShardPlane {
         }
     }
 
-    /// The node comes to another log with nothing: what it was for its slices means nothing there.
+    /// Resets all slices when the node joins another log, in which its former roles and items are invalid.
     package mutating func forgetSlices(_ turn: inout Turn) {
         for slice in slices {
             lose(slice, &turn)
@@ -69,15 +69,15 @@ extension ShardPlane {
             requests.restart(slice, at: Instant(nanoseconds: 0))
             refreshService(slice - slices.lowerBound)
         }
-        // Slots and indices are others there.
+        // The new log has different slots and indices.
         reading = ReplicaReading(slices: slices.count, configuration)
         readers = ReaderWatch(configuration)
     }
 
-    /// Whether something waits for the node's lease to be renewed, once.
+    /// Returns whether something waits for a lease renewal, and clears the flag.
     package mutating func takeWantsLease() -> Bool { peers.takeWantsLease() }
 
-    /// What the slice wants recorded.
+    /// The log entry that the slice proposes, if any.
     package func proposal(of slice: Int) -> ServingState.Proposal? {
         states[slice - slices.lowerBound].keeper.proposal
     }
@@ -87,14 +87,14 @@ extension ShardPlane {
     /// Takes `ShardTable.replicaProgress`.
     package mutating func adopt(_ progress: ReplicaProgress) { peers.adopt(progress) }
 
-    /// A member was late for some slice of this node: for a while answers wait for it a moment only.
+    /// A member was late for some slice of this node. For a while, replies wait only briefly for it.
     package mutating func noteLate(_ peer: PeerNumber, now: Instant) { peers.noteLate(peer, now: now) }
 
     /// Visits slices of which this node's replica may lack writes that clients have seen.
     package func doubtful(_ now: Instant, _ visit: (Int) -> Void) {
         for local in 0..<slices.count {
             let state = states + local
-            // Whoever is reachable gives signs of life.
+            // A reachable member counts as heard from just now.
             let isDoubtful = state.pointee.keeper.isDoubtful(
                 state.pointee.view,
                 after: configuration.writeDeadlineMilliseconds
@@ -139,7 +139,7 @@ extension ShardPlane {
         return census
     }
 
-    /// What this node is for the slice, for a reader of a simulated run.
+    /// Describes this node's role in the slice, for simulator traces.
     package func describe(_ slice: Int) -> String {
         let state = states[slice - slices.lowerBound]
         let row = state.view.row

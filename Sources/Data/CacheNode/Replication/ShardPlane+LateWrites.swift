@@ -17,11 +17,10 @@ extension ShardPlane {
     /// A shorter time on the way only adds to the uncertainty, or a distant coordinator would repeat its delete for ever.
     private static let keptDeleteDelayMillisecondsMax: UInt64 = 1000
 
-    /// The epoch in which this node serves the slice, where it does and the request was sent in an earlier one; else 0.
+    /// The epoch in which this node serves the slice, if the request was sent in an earlier one; otherwise 0.
     ///
-    /// A write may have lain on a connection through a split, or a pause, while whoever sent it asked another primary
-    /// and heard that it was done. Carried out now, it would undo what came after it. Reads that nobody waits for any
-    /// more do no harm.
+    /// A write may have been stuck on a connection during a partition or a pause, while its sender retried it
+    /// successfully at another primary. Executing it now would undo later writes. Outdated reads are harmless.
     func laterEpoch(than epoch: UInt32, slice: Int) -> UInt32 {
         let served = services.epoch(slice - slices.lowerBound)
         return served > epoch && configuration.rules.refusesLateWrites ? served : 0

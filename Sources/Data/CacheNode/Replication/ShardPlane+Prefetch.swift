@@ -2,34 +2,34 @@ import CacheStore
 import ClusterCore
 import SliceTable
 
-// What a request reads in the store, and of its slice beside the store.
+// Prefetches what a request reads of the store and of its slice's state.
 //
-// There are too many slices for the processor's caches, and a replicated write follows pointers from its slice's state: one
-// by one, each of these lines would be waited for.
+// The slices' states do not fit into the CPU caches, and a replicated write follows several pointers from its slice's
+// state. Without prefetching, those cache misses would occur one after the other.
 
 extension ShardPlane {
-    /// The first of three passes over a batch of keys: asks for the header of the key's index page.
+    /// The first of three passes over a batch of keys: prefetches the header of the key's index page.
     @inline(__always)
     func prefetchPage(hash: UInt64, slice: Int, isWrite: Bool) {
         store.prefetchPage(hash: hash)
         prefetchSlice(slice, isWrite: isWrite)
     }
 
-    /// The second pass: asks for the key's line of the index.
+    /// The second pass: prefetches the key's cache line of the index.
     @inline(__always)
     func prefetchBucket(hash: UInt64, isWrite: Bool) {
         store.prefetchIndex(hash: hash)
         if isWrite { store.prefetchWrite(hash: hash, words: services.epochsAddress) }
     }
 
-    /// The third pass: asks for the item.
+    /// The third pass: prefetches the item.
     @inline(__always)
     func prefetchItem(hash: UInt64, slice: Int, isWrite: Bool) {
         store.prefetchItem(hash: hash)
         if isWrite { prefetchStreams(slice) }
     }
 
-    /// Asks for the slice's words, and for its state where a write goes into a stream or comes from one.
+    /// Prefetches the slice's column entries, and also its state for a replicated write.
     @inline(__always)
     func prefetchSlice(_ slice: Int, isWrite: Bool) {
         let local = slice &- slices.lowerBound
@@ -47,7 +47,7 @@ extension ShardPlane {
         Prefetch.read(whole: states + local)
     }
 
-    /// Asks for the lists that a write of the primary changes; best some time after `prefetchSlice`.
+    /// Prefetches the lists that a write changes at the primary. Best called some time after `prefetchSlice`.
     @inline(__always)
     func prefetchStreams(_ slice: Int) {
         let local = slice &- slices.lowerBound
@@ -59,9 +59,9 @@ extension ShardPlane {
 }
 
 extension Prefetch {
-    /// Asks for the first elements of a list, which is a pointer to a header with these behind it. To ask it for their address
-    /// would read the header, and wait; so would a copy of it, to count the reference. Were it laid out otherwise, nothing would
-    /// be lost but the hint.
+    /// Prefetches a collection's first elements, assuming that it is a pointer to a header which they follow. Getting
+    /// their address normally would read the header and stall, and so would retaining a copy. With another layout, the
+    /// prefetch would be useless but harmless.
     @inline(__always)
     static func read(storageOf list: UnsafePointer<some Collection>) {
         guard let storage = UnsafeRawPointer(list).load(as: UnsafeRawPointer?.self) else { return }
@@ -70,7 +70,7 @@ extension Prefetch {
         read(storage + 128)
     }
 
-    /// Asks for all lines of a value.
+    /// Prefetches all cache lines of a value.
     @inline(__always)
     static func read<Value: ~Copyable>(whole value: UnsafeMutablePointer<Value>) {
         let start = UnsafeRawPointer(value)

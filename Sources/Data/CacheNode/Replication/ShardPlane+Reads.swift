@@ -5,13 +5,13 @@ package import SliceTable
 
 // Reads at replicas (`reads = nearest`).
 //
-// Problem. A node that has a replica of a slice could answer reads itself, but must never tell an older value than the last
-// that anybody was told: the primary may go on without this replica, and this node not know.
+// Problem. A replica could serve reads itself, but must never return an older value than any client has seen. The
+// primary may have continued without this replica, unknown to the replica.
 //
-// Idea. The primary permits it for a moment (Gray and Cheriton, 1989), counted at the replica from when it asked. As
-// long as it lasts, no write is answered without that replica, whatever becomes of it (`ReaderWatch`). With the permit
-// comes a version before which all replicas have everything; a later value is asked of the primary, and so is what the
-// replica does not have. So a read here is as good as one there, and costs a miss nothing.
+// Approach. The primary grants a short read permit (Gray and Cheriton, 1989), which the replica times from its request.
+// While it lasts, no write is acknowledged without that replica, even a removed one (`ReaderWatch`). The permit has a
+// version below which all replicas have every write. Reads of newer or missing items go to the primary. So a replica
+// read is as consistent as one at the primary, and a miss costs nothing extra.
 
 extension ShardPlane {
     // MARK: - The replica's side
@@ -45,10 +45,10 @@ extension ShardPlane {
         return .hit(item)
     }
 
-    /// Follows from a slice's state whether there is something to tell of it. Who is about to end tells nothing: the others go on
-    /// without asking.
+    /// Derives from a slice's state whether this replica may serve reads. A stopping node serves none, because
+    /// primaries do not wait for its permits to expire.
     ///
-    /// - Returns: the slice's primary then.
+    /// - Returns: the slice's primary if it may; otherwise `none`.
     @discardableResult
     mutating func refreshReplica(_ local: Int) -> PeerNumber {
         guard case .nearest = configuration.reads else { return .none }
@@ -71,17 +71,17 @@ extension ShardPlane {
         return states[slice - slices.lowerBound].view.row.inSync.contains(own) && !view.row.inSync.contains(own)
     }
 
-    /// Primaries that are to be asked for a permit: clients read here what they serve.
+    /// The primaries from which to request a permit, because clients read their slices here.
     package mutating func beginReadRequest(now: Instant) -> [NodeSlot] { reading.beginRequest(now: now) }
 
     package mutating func take(_ permit: ReadPermit, from primary: NodeSlot) { reading.take(permit, from: primary) }
 
     // MARK: - The primary's side
 
-    /// Lets a replica answer reads, whose node knows the log up to an index.
+    /// Grants a read permit to a replica that has applied the log up to `appliedIndex`.
     ///
-    /// - Returns: the version before which all replicas have what this node has written. Nil where it may not: it knows
-    ///   too little, or this node prepares to serve a slice of which some replica may lack something.
+    /// - Returns: the version below which all replicas have this node's writes. Nil if the replica's log is too old, or
+    ///   if this node is preparing to serve a slice whose replicas may lack writes.
     package mutating func permitReads(at replica: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
         let known = configuration.rules.readPermitsNeedLog ? appliedIndex : .max
         var start = 0
@@ -93,12 +93,12 @@ extension ShardPlane {
         return settleVersions(now)
     }
 
-    /// A replica has applied the log up to an index: nobody has to wait for what it does not know.
+    /// A replica has applied the log up to an index. Replies no longer wait for it where it knows of its removal.
     package mutating func noteReader(_ replica: NodeSlot, appliedIndex: UInt64, _ turn: inout Turn) {
         for slice in readers.note(replica, appliedIndex: appliedIndex) { settle(slice, &turn) }
     }
 
-    /// The log names other replicas than before.
+    /// Records the replicas that the log has removed from the slice, because they may still have read permits.
     mutating func noteLostReaders(_ slice: Int, _ view: SliceView, now: Instant) {
         let state = states + (slice - slices.lowerBound)
         let row = state.pointee.view.row
@@ -106,13 +106,13 @@ extension ShardPlane {
         guard row.inSync != view.row.inSync, configuration.rules.awaitsReadPermits else { return }
         let since = state.pointee.servingEpoch > 0 ? state.pointee.servingSince : nil
         for replica in row.inSync where replica != view.own && !view.row.inSync.contains(replica) {
-            // Who served reads by nobody's leave.
+            // The former primary served reads without a permit.
             if since == nil, replica == row.previous ?? row.primary { continue }
             readers.lose(replica, of: slice, index: view.row.revision, servingSince: since, now: now)
         }
     }
 
-    /// Notes until when the slice's answers wait for those who may still read; what need not wait any longer leaves.
+    /// Updates whether the slice's replies wait for removed replicas' permits, and releases those that need not.
     mutating func refreshReaders(_ slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
         let until = readers.isEmpty ? nil : readers.end(of: slice)

@@ -6,7 +6,7 @@ import SliceTable
 
 // How a shard executes requests.
 
-/// What became of a request.
+/// The result of executing a request.
 package enum Execution {
     /// Decided; a view in the outcome is valid until the shard changes.
     case done(Outcome)
@@ -22,7 +22,7 @@ package enum Execution {
     case later
 }
 
-/// What became of the flush of a slice.
+/// The result of flushing a slice.
 enum FlushExecution {
     case done
     /// Taken effect here; a completion follows when the replicas have it.
@@ -32,8 +32,8 @@ enum FlushExecution {
 }
 
 extension ShardPlane {
-    /// Whether an answer about the key would show a write that some replica may lack. Were this node lost then, what a
-    /// client has seen would vanish.
+    /// Whether a reply about the key would reveal a write that some replica may lack. If this node then failed, a value
+    /// that a client has seen would be lost.
     private func showsWriteUnderWay(_ slice: Int, hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Bool {
         let local = slice - slices.lowerBound
         if replies.isReplicated(local) { return false }
@@ -43,8 +43,8 @@ extension ShardPlane {
         return (store.peek(hash: hash, key: key, now: now)?.version ?? store.row(slice).pointee.floor) >= oldest
     }
 
-    /// Runs a request on the slice that it concerns. `frame.key` and `frame.value` need to live for the call only. `peer`: who
-    /// asked, if not this node.
+    /// Executes a request on its slice. `frame.key` and `frame.value` need to be valid only during the call. `peer` is
+    /// the coordinator, if that is another node.
     package mutating func execute(
         _ frame: RequestFrame,
         hash: UInt64,
@@ -213,8 +213,8 @@ extension ShardPlane {
         valueBytes <= configuration.buffers.tinyBytes || replies.valueBytes < configuration.buffers.pendingValueBytes
     }
 
-    /// Whom the only replica is to answer in this node's place, as soon as it has the write: that saves a message, and
-    /// this node a turn. Nobody where the replica could not say all, or might not reach who asks.
+    /// The coordinator to which the only replica replies directly once it has the write, which saves a message and an
+    /// iteration here. Nil if the replica could not build the whole reply, or might not reach the coordinator.
     private func requester(
         _ frame: RequestFrame,
         _ head: ReplyHead,
@@ -231,7 +231,7 @@ extension ShardPlane {
             ? Requester(slot: slot, tag: place.tag, worker: frame.answerableTo, id: origin.id) : nil
     }
 
-    /// The answer to a request that may have been carried out already; nil where it was not.
+    /// The reply to a retried request that may have been executed already; nil if it was not.
     private func recall(_ frame: RequestFrame, _ slice: Int, hash: UInt64, _ now: Now) -> Reply? {
         guard configuration.rules.executesOnce else { return nil }
         let known = requests.find(frame.requestID, slice: slice)
@@ -253,7 +253,7 @@ extension ShardPlane {
         return item.metaFlags.contains(.won) && item.value.count == 0
     }
 
-    /// Tells the winner once more that it has won; nil where the value has been made meanwhile, or is gone.
+    /// Repeats the reply to a winner; nil if the value has been recomputed or removed meanwhile.
     private func recallWin(_ frame: RequestFrame, _ known: CarriedOut, hash: UInt64, _ now: Now) -> Reply? {
         guard let item = store.peek(hash: hash, key: frame.key, now: now), item.unique == known.unique,
             item.metaFlags.contains(.won)
@@ -265,7 +265,7 @@ extension ShardPlane {
         return Reply(outcome.head, value: outcome.value(for: frame))
     }
 
-    /// Answers once more, as soon as replicas have what is under way: the write may be among it.
+    /// Repeats a reply once the slice's pending writes are replicated, because the original write may be among them.
     private mutating func reanswer(_ slice: Int, _ reply: Reply, _ origin: Origin, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
         if let oldest = states[local].answers.first?.version {
@@ -275,7 +275,7 @@ extension ShardPlane {
         }
     }
 
-    /// What has changed nothing is answered at once, or together with the write that it shows.
+    /// Replies to a request that changed nothing: at once, or when the write that it reveals is replicated.
     private mutating func answer(
         _ outcome: Outcome,
         _ frame: RequestFrame,
@@ -326,7 +326,7 @@ extension ShardPlane {
         return .pending
     }
 
-    /// A meta get that names the CAS unique of what it has is told so, instead of the value.
+    /// Omits the value if a meta get has passed the item's current CAS unique.
     static func told(_ outcome: Outcome, _ frame: RequestFrame) -> Outcome {
         guard case .told(let item, var facts) = outcome, frame.parameters.options.contains(.compares),
             frame.unique == item.unique
@@ -335,8 +335,8 @@ extension ShardPlane {
         return .told(item, facts)
     }
 
-    /// Flushes a slice, at once or at the moment that `exptime` names; or what one tenant has in it, at once. The completion of
-    /// one that is pending says `done`.
+    /// Flushes a slice, immediately or at `exptime`. A tenant's items are always flushed immediately. A pending flush
+    /// completes with the status `done`.
     mutating func flush(
         _ slice: Int,
         exptime: Int64,
@@ -392,7 +392,7 @@ extension ShardPlane {
         return .pending
     }
 
-    /// Flushes a slice at once. The newest flush counts: one that was to come later does not come any more.
+    /// Flushes a slice immediately. This cancels a pending delayed flush, because the newest flush wins.
     mutating func flushNow(_ slice: Int, _ version: UInt64) {
         store.scheduleFlush(slice: slice, atUnixMilliseconds: 0)
         store.flush(slice: slice, version: version)
@@ -416,7 +416,7 @@ extension ShardPlane {
         replies.complete(local, &states[local], by: replica, &peers, &turn)
     }
 
-    /// Whom to ask about a slice that is not served here.
+    /// The node to redirect to, for a slice that is not served here.
     private func hint(_ local: Int) -> PeerNumber {
         let view = states[local].view
         // Until a handoff has ended, the next primary refers to the previous one.

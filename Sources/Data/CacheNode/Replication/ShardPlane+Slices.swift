@@ -3,7 +3,7 @@ package import ClusterCore
 package import PeerProtocol
 package import SliceTable
 
-// What a shard does for its slices when the log, the ring, a stream or the clock says something new.
+// How a shard's slices react to changes of the log, the ring and the streams, and to timers.
 
 extension ShardPlane {
     // MARK: - The log
@@ -21,7 +21,7 @@ extension ShardPlane {
         if isEmptied { empty(slice, now: turn.now.instant) }
         if !hasServed, isForeign(slice) { return }
         invalidateCensus()
-        // It may serve again at once: that is a new beginning, or its writes would not count as any.
+        // The node may serve the slice again at once. Its service must restart, or new writes would go uncounted.
         if isEmptied { refreshService(slice - slices.lowerBound) }
         if hasServed, state.pointee.servingEpoch == 0 { lose(slice, &turn) }
         state.pointee.streams.removeAll(except: state.pointee.keeper.followers)
@@ -42,7 +42,7 @@ extension ShardPlane {
             && states[local].earlyOffer == nil && store.row(slice).pointee.count == 0
     }
 
-    /// The slice began with nothing: what was here before may never be seen again.
+    /// The log has restarted the slice empty, so its old items must never be served again.
     private mutating func empty(_ slice: Int, now: Instant) {
         // A write that was sent before may have been executed by a primary that is gone. A retry must not repeat it.
         if configuration.clusterRules.failsUnknownWrites { requests.restart(slice, at: now) }
@@ -54,7 +54,7 @@ extension ShardPlane {
         keepItems(of: slice)
     }
 
-    /// The slice is another's without this node's doing: the fate of what waits is unknown.
+    /// This node has lost the slice without a handoff. The outcome of its pending writes is unknown.
     mutating func lose(_ slice: Int, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
         counters.lostWrites += UInt64(replies.abandon(local, &states[local].answers, &turn))
@@ -70,7 +70,7 @@ extension ShardPlane {
 
     // MARK: - Steps
 
-    /// Does for the slice what its keeper says, until there is nothing.
+    /// Carries out the steps that the slice's `SliceKeeper` returns, until there are none.
     mutating func settle(_ slice: Int, _ turn: inout Turn) {
         let local = slice - slices.lowerBound
         let state = states + local
@@ -143,12 +143,12 @@ extension ShardPlane {
                 waiting = .time
             }
         }
-        // Replicas that count need no place: writes wait for them.
+        // In-sync replicas do not wait for a resync slot, because writes wait for them.
         for slot in inSync { look(slot, hasPlace: true) }
         for slot in owners where !inSync.contains(slot) && !peers[slot: slot].isStopping {
             look(slot, hasPlace: resyncs.hasRoom)
         }
-        // Where answers wait for somebody else, it is not the replicas that are late.
+        // While replies wait for a read permit to expire, the replicas are not to blame.
         let isLate = noteLateness(state, context, &waiting) && !state.pointee.awaitsReaders
         let waited =
             state.pointee.awaitsReaders
@@ -238,7 +238,7 @@ extension ShardPlane {
                     $0.replica == follower.replica && $0.id == follower.stream
                 })
             else { return }
-            // Its generation may have ended: the log's table has nobody there any more.
+            // The replica may have been fenced, and then its slot in the log's table is empty.
             let stream = state.pointee.streams.remove(at: index)
             turn.send(to: .peer(stream.peer)) {
                 SliceMessage.end(slice: slice, stream: stream.id).append(to: &$0)
@@ -253,7 +253,7 @@ extension ShardPlane {
             keepItems(of: slice)
             _ = takeMissing(of: slice)
             store.beginServing(slice: slice)
-            // What a delayed flush has taken at an earlier primary is not to be seen again.
+            // Items that a delayed flush removed at an earlier primary must not reappear.
             store.settle(slice: slice, now: turn.now)
             state.pointee.servingSince = turn.now.instant
             withRecentWrites { $0.beginService(local, now: time) }
@@ -283,7 +283,7 @@ extension ShardPlane {
 
     // MARK: - Offers and their answers
 
-    /// What another node says of one slice.
+    /// Handles another node's message about one slice.
     package mutating func receive(
         _ message: SliceMessage,
         from peer: PeerNumber,
@@ -304,7 +304,7 @@ extension ShardPlane {
             guard let index = state.pointee.streams.index(of: stream, to: peer),
                 !state.pointee.streams.all[index].isFlowing
             else {
-                // The offer is over; the other must not resync for ever.
+                // The offer is no longer valid. End the stream, or the replica would wait for its resync forever.
                 turn.send(to: target) { SliceMessage.end(slice: slice, stream: stream).append(to: &$0) }
                 return
             }

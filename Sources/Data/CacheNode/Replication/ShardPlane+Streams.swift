@@ -3,16 +3,16 @@ package import ClusterCore
 package import PeerProtocol
 import SliceTable
 
-// What flows from a slice's primary to its replicas, and what comes back.
+// The streams from a slice's primary to its replicas, and their acknowledgements.
 
 extension ShardPlane {
     // MARK: - The primary's side
 
-    /// Counts a write and puts it into every flowing stream of the slice. Returns whether some replica that counts may
-    /// lack it.
+    /// Adds a write to the watermark and to every flowing stream of the slice. Returns whether its reply must wait for
+    /// a replica.
     ///
-    /// `hash` is 0 where the write is of no single key; `version` is the number that stands first in the payload.
-    /// `requester`: whom the slice's answerer tells.
+    /// `hash` is 0 if the write has no single key. `version` is the first number in the payload. `requester` is the
+    /// coordinator to which a replica replies directly.
     mutating func emit(
         _ slice: Int,
         hash: UInt64,
@@ -42,7 +42,7 @@ extension ShardPlane {
             || state.pointee.acknowledgedPosition < state.pointee.keeper.watermark.position
     }
 
-    /// Has a replica that answers by itself say what it has: somebody waits for it.
+    /// Requests an acknowledgement from a replica that delays them because it replies directly to coordinators.
     mutating func inquire(_ slice: Int, _ turn: inout Turn) {
         let state = states + (slice - slices.lowerBound)
         guard let replica = state.pointee.answers.takeDelayingReplica() else { return }
@@ -180,7 +180,7 @@ extension ShardPlane {
         acknowledge(slice, stream, to: .peer(peer), isUrgent: true, &turn)
     }
 
-    /// Applies the entries that have come before their turn, as far as they follow each other. False as for `apply`.
+    /// Applies buffered out-of-order entries up to the next gap. Returns false as `apply` does.
     @inline(never)
     private mutating func applyHeld(_ slice: Int, _ stream: UInt64, _ turn: inout Turn) throws(MalformedBytes) -> Bool {
         while let held = reordering.takeNext(of: stream, from: &states[slice - slices.lowerBound].source) {
@@ -229,7 +229,7 @@ extension ShardPlane {
         refuse(slice, stream, target, &turn)
     }
 
-    /// Follows nobody any more; the content stays as a base.
+    /// Stops following the slice's stream. The items stay as the base of a later resync.
     mutating func leaveStream(_ slice: Int) {
         let local = slice - slices.lowerBound
         guard states[local].source != nil else { return }
@@ -239,14 +239,14 @@ extension ShardPlane {
         refreshService(local)
     }
 
-    /// Reads that a peer has told of, all of this shard's slices.
+    /// Applies a peer's access hints, which are all for this shard's slices.
     package mutating func receive(_ frame: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber) {
         let isReader = peers.slot(of: peer).map(readers.isReader) ?? false
         accesses.receive(frame, range, from: peer, isReader: isReader, &store, &counters)
     }
 
-    /// Carries out the next entry of the stream; false, and nothing done, where this replica has applied other writes before
-    /// it than the primary sent.
+    /// Applies the stream's next entry. Returns false, without a change, if this replica's earlier writes differ from
+    /// those that the primary sent.
     private mutating func apply(_ entry: EntryFrame, _ turn: inout Turn) throws(MalformedBytes) -> Bool {
         let slice = entry.slice
         let state = states + (slice - slices.lowerBound)
@@ -325,15 +325,15 @@ extension ShardPlane {
         if let written {
             state.pointee.noteApplied(from: written.version, isTentative: entry.isTentative)
             _ = state.pointee.keeper.take(EntryFrame.digest(hash: written.hash, version: written.version))
-            // A key that the stream names is as the primary has it, whatever the base says.
+            // The stream has made this key current, so the end of the resync must not remove it.
             state.pointee.source?.resync?.noteReceived(hash: written.hash, version: written.version)
         }
         if case .handOff = entry.kind { settle(slice, &turn) }
         return true
     }
 
-    /// Tells who asked the primary what became of a write that all have now. Where this node does not know that one, it asks
-    /// the primary again.
+    /// Replies to the coordinator on the primary's behalf, now that the write is replicated. A coordinator that is
+    /// unknown here gets no reply, and retries at the primary.
     private func answer(_ requester: Requester, _ request: CarriedOut, _ turn: inout Turn) {
         let place = peers[slot: requester.slot]
         let isOwn = requester.tag == Requester.tag(of: nodeGeneration)
@@ -344,7 +344,7 @@ extension ShardPlane {
         turn.completions.append(Turn.Completion(origin: origin, reply: Reply(head)))
     }
 
-    /// Stores what the primary has, unless it is of another slice; the hash of its key.
+    /// Stores an item from the primary, unless it belongs to another slice. Returns the key's hash.
     mutating func put(_ item: WireItem, slice: Int, now: Now) -> UInt64 {
         let hash = KeyHash.hash(item.key)
         guard Slice.index(of: hash) == slice else { return hash }

@@ -4,10 +4,10 @@ import SliceTable
 
 // How the writes of a slice reach its replicas.
 //
-// The cluster log names the primary of each slice and its replicas (`SliceTable`). The primary decides every write,
-// stamps it, and sends the result to the replicas; a client is answered when all that the log names have it. To go on
-// without one, its removal is recorded first. So any replica that the log names has every acknowledged write, and can
-// take over.
+// The cluster log lists each slice's primary and in-sync replicas (`SliceTable`). The primary executes a write, assigns
+// its version, and sends the result to the replicas. The client gets its reply when all in-sync replicas have the
+// write. To continue without one, the primary first records its removal in the log. So every in-sync replica has every
+// acknowledged write, and can take over.
 //
 // The simple idea that fails is "newest version wins" among replicas: absence has no version (evicted, expired and deleted
 // look alike), so a replica that was away would bring deleted values back. Here the primary's content is the truth, and
@@ -16,11 +16,11 @@ import SliceTable
 // The rules follow the family of primary-backup protocols with leases (Gray and Cheriton, "Leases", 1989; Lin et al.,
 // "PacificA", 2008).
 //
-// A shard of a node: a contiguous range of slices, their items, and what this node is for each of them.
+// A shard of a node: a contiguous range of slices, their items, and this node's role in each.
 //
-// The shard is the unit that one lock protects. A write is decided, stamped, stored and put into its slice's streams
-// under one hold of that lock, so that the order of a stream is the order of the writes. What a node does for a slice (serve
-// it, resync others, resync itself, release it) follows from the cluster log, and `SliceKeeper` says it; here it is done.
+// One lock protects a shard. A write is executed, versioned, stored and appended to its slice's streams under one
+// acquisition of it, so streams have the order of the writes. `SliceKeeper` derives from the cluster log what to do for
+// a slice (serve it, resync a replica, be resynced, release it), and this type carries that out.
 
 package struct ShardPlane: ~Copyable {
     /// How many slices the replication thread works on under one hold of the lock, at one or two microseconds each.
@@ -40,10 +40,10 @@ package struct ShardPlane: ~Copyable {
     private var lastCensus: (topology: UInt64, desiredOwnerCount: Int, census: Census)?
 
     var schedule: SliceSchedule
-    /// The clock's last turn.
+    /// The time of the last timer tick.
     private var advancedAt = Instant(nanoseconds: 0)
     var peers: PeerDirectory
-    /// Reads at replicas: this node's own, and those of what it serves.
+    /// Replica reads: the permits that this node has received, and then those that it has granted.
     var reading: ReplicaReading
     var readers: ReaderWatch
     private(set) var rounds = ConfirmationRounds()
@@ -69,7 +69,7 @@ package struct ShardPlane: ~Copyable {
     private(set) var comparesDigests = false
     private(set) var areClientsSlow = false
     private(set) var placement: DesiredPlacement
-    /// What became of writes that other nodes asked for.
+    /// The outcomes of forwarded writes, for the deduplication of retries.
     var requests: RequestMemory
     var replies: PendingReplies
     var reordering: ReorderBuffer
@@ -98,7 +98,7 @@ package struct ShardPlane: ~Copyable {
         package var handedOff: UInt64 = 0
         package var begun: UInt64 = 0
         package var lost: UInt64 = 0
-        /// Slices whose items were thrown away, since the log had them begin with nothing.
+        /// Slices whose items were discarded because the log restarted them empty.
         package var emptied: UInt64 = 0
         package var resynced: UInt64 = 0
         /// Of those, slices of which only the changed keys were fetched; and attempts that needed an inventory instead.
@@ -122,14 +122,14 @@ package struct ShardPlane: ~Copyable {
         package var doubtfulDeletes: UInt64 = 0
         /// Reads that this node answered as a replica of the slice.
         package var replicaReads: UInt64 = 0
-        /// Reads that a replica was told of; one for each replica.
+        /// Access hints sent, counted once for each recipient.
         package var accessesSent: UInt64 = 0
-        /// Reads that this node was told of as the replica of the slice.
+        /// Access hints received and applied.
         package var accessesReceived: UInt64 = 0
-        /// Reads that this node was told of and is no replica for, or of another primary.
+        /// Access hints ignored, because this node does not replicate the slice from their sender.
         package var accessesIgnored: UInt64 = 0
-        /// Reads that a replica was not told of: it could not be reached, or too much waited on the way to it. The store
-        /// counts those of which nobody was told.
+        /// Access hints not sent, because the recipient was unreachable or its link congested. The store counts the
+        /// hints that it dropped itself.
         package var accessesDropped: UInt64 = 0
         /// Evictions that were reported to another node, and reports or items that could not be sent.
         package var evictionsSent: UInt64 = 0
@@ -139,7 +139,7 @@ package struct ShardPlane: ~Copyable {
         package var evictionsOverruled: UInt64 = 0
         /// How often a slice was given a new view, sampled for writes or asked for its next step.
         package var visitedSlices: UInt64 = 0
-        /// Of values that a gateway's near cache had.
+        /// Value bytes that were not sent because a gateway's near cache had them.
         package var omittedBytes: UInt64 = 0
 
         package init() {}
@@ -266,7 +266,7 @@ package struct ShardPlane: ~Copyable {
     /// The node has applied all that a quorum of voters had stored after the round began.
     package mutating func confirmRound(_ number: UInt64) { rounds.confirm(number) }
 
-    /// Begins to give away what it has, and takes nothing more.
+    /// Begins to hand off all slices, and accepts no new ones.
     package mutating func stop() {
         placement.stop()
         schedule.markAllDue()
@@ -446,7 +446,7 @@ package struct ShardPlane: ~Copyable {
         observer?.expire(now: now)
         if hasDisk { diskJobs.listed.expire(now: now) }
         refills?.expire(now: turn.context.monotonicMilliseconds)
-        // As much a second, however often it comes.
+        // Scales the budget with the elapsed time, so that the work per second does not depend on the tick rate.
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)
         advancedAt = now
         store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24)))
@@ -492,8 +492,8 @@ package struct ShardPlane: ~Copyable {
         }
     }
 
-    /// Notes for whom an answer has waited too long; whether one of them was known to be late, so that the slice goes on
-    /// without it now.
+    /// Adds the replicas for which a reply has waited too long to `late`. Returns whether one was already marked as
+    /// late, in which case the slice continues without it now.
     private mutating func findLate(
         _ state: borrowing SliceState,
         _ answer: PendingAnswer,
@@ -516,7 +516,7 @@ package struct ShardPlane: ~Copyable {
         return isKnown
     }
 
-    /// Whether nothing waits for the clock but housekeeping.
+    /// Whether the timer tick has only housekeeping to do.
     package var isQuiet: Bool {
         replies.waiting.isEmpty && schedule.isIdle && drops.isEmpty && pulls.isIdle && diskJobs.repairs.isEmpty
     }

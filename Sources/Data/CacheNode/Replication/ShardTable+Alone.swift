@@ -2,8 +2,8 @@ import ClusterCore
 import SliceTable
 
 extension ShardTable {
-    /// Has this node serve slices with nobody beside it, in epoch 1, as if a cluster log had said so: for measurements and
-    /// tests of what clients see.
+    /// Makes this node the primary of the slices in epoch 1, without replicas or a cluster log. For benchmarks and for
+    /// tests of client-visible behaviour.
     package func serveAlone(slices: some Sequence<Int> = 0..<Slice.count, _ turn: inout Turn) {
         let nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)
         var table = SliceTable()

@@ -161,9 +161,9 @@ package final class ShardTable: @unchecked Sendable {
         memory.deallocate()
     }
 
-    /// Two lines, since the processor fetches them in pairs.
+    /// Two cache lines, because the CPU fetches them in pairs.
     private static let lineBytes = 128
-    /// Each shard begins on lines of its own, or workers in neighbouring shards would wait for each other's.
+    /// Each shard starts on its own cache lines, which prevents false sharing between neighbouring shards.
     private static var strideBytes: Int {
         (MemoryLayout<ShardPlane>.stride + lineBytes - 1) / lineBytes * lineBytes
     }

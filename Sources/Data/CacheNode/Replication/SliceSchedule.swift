@@ -3,11 +3,11 @@ import SliceTable
 
 /// The slices of a shard that the next timer tick has to look at.
 struct SliceSchedule: ~Copyable {
-    /// What in a slice the clock's next turn looks at.
+    /// What a slice waits for, which the next timer tick checks.
     enum Waiting: UInt8 {
         case nothing = 0
         case time = 1
-        /// A replica is to resync the slice, and too many resync others.
+        /// A replica needs a resync, and all resync slots are in use.
         case place = 2
     }
 
@@ -26,15 +26,15 @@ struct SliceSchedule: ~Copyable {
 
     private var changedPeers = ChangedPeers()
     private var waiting: SliceSet
-    /// For each slice its `Waiting`, and for how many there is some.
+    /// Each slice's `Waiting`, and the number of slices that wait.
     private var due: SliceColumn<Waiting>
     private var dueCount = 0
     /// How many wait for a resync slot, and where the search for the next one starts.
     private(set) var queuedCount = 0
     private var queueCursor = 0
-    /// The clock's next turn looks at all slices: the node itself has changed.
+    /// The node's own state has changed, so the next tick visits all slices.
     private var areAllDue = false
-    /// Whether the node had a lease whenever a slice was looked at since the clock's last turn.
+    /// Whether the node had a lease at every visit of a slice since the last tick.
     private var couldServe = false
 
     init(slices: Int) {

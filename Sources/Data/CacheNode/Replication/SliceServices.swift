@@ -6,16 +6,16 @@ struct SliceServices: ~Copyable {
     enum Level {
         case none
         case reads
-        /// Reads and writes; nobody has to be told.
+        /// Reads and writes, without replication.
         case alone
         /// Reads and writes, which go into streams.
         case replicated
     }
 
     private var levels: SliceColumn<Level>
-    /// The epoch in which each slice is served; 0: not.
+    /// The epoch in which each slice is served; 0 if it is not served.
     private var epochs: SliceColumn<UInt32>
-    /// For each slice the only replica that answers wait for, where it follows: its slot plus one, else 0.
+    /// For each slice, the slot plus one of its only awaited replica, if that follows its stream; otherwise 0.
     private var answerers: SliceColumn<NodeSlot>
 
     init(slices: Int) {
@@ -60,8 +60,8 @@ struct SliceServices: ~Copyable {
         var level = Level.none
         let awaited = epoch > 0 ? state.awaitedReplicas : SlotSet()
         if epoch > 0 {
-            // A replica that counts takes part from here on, or nobody knows what it has. And who releases the slice
-            // takes no more writes.
+            // Writes need a flowing stream to every awaited replica, or its content would be unknown. A node that is
+            // releasing the slice accepts no more writes.
             let areAllFlowing = awaited.allSatisfy { state.streams.flowing(to: $0) != nil }
             if !state.view.isPrimary || !areAllFlowing {
                 level = .reads
@@ -80,8 +80,8 @@ struct SliceServices: ~Copyable {
         return isChanged
     }
 
-    /// See `answerers`. A replica that is late has not answered before the others go on without it; and one knows
-    /// nothing of others that may still answer reads.
+    /// See `answerers`. A late replica is excluded, because the slice may continue without it before it replies. No
+    /// replica qualifies while replies wait for read permits, of which it knows nothing.
     private static func answerer(_ state: borrowing SliceState, _ awaited: SlotSet, _ peers: PeerDirectory) -> NodeSlot
     {
         if state.awaitsReaders { return 0 }

@@ -12,7 +12,7 @@ struct InStream {
     var resync: ResyncReceiver?
     /// It follows the resync. Nil once it is over.
     var comparison: SliceComparison?
-    /// Entries that came before their turn.
+    /// Entries that arrived out of order.
     var early = ReorderBuffer.Queue()
 }
 
@@ -25,10 +25,10 @@ struct EarlyOffer {
     var size: SliceSize?
 }
 
-/// A slice at a node. `keeper` says what is to be done; the rest is what does it.
+/// A node's state for one slice. `keeper` makes the decisions, and the other fields serve to carry them out.
 struct SliceState {
     var keeper = SliceKeeper()
-    /// By the entries of the log that the node has applied.
+    /// The slice according to the log entries that this node has applied.
     var view = SliceView()
     /// One for each of the keeper's followers.
     var streams = OutStreams()
@@ -42,7 +42,7 @@ struct SliceState {
     private(set) var hasDeferredWrite = false
     /// Since when the node serves it, where it does.
     var servingSince = Instant(nanoseconds: 0)
-    /// Whether answers wait until a replica that is none any more answers no reads.
+    /// Whether replies wait until a removed replica can no longer serve reads.
     var awaitsReaders = false
     /// Its items are from the disk after a crash, and the log has not recorded this generation yet.
     private(set) var isRecovered = false

@@ -3,13 +3,13 @@ import ClusterCore
 
 /// Assigns the versions of a shard's writes. A version is a Unix time in milliseconds followed by 16 more bits.
 struct VersionStamps {
-    /// Replicas take whatever is older for settled.
+    /// Replicas treat all lower versions as fully replicated.
     private var settledVersion: UInt64 = 0
 
-    /// The version of a write: later than everything that the slice has seen, and by the clock where that is later.
+    /// The version of a new write: above all that the slice has seen, and from the clock if that is higher.
     ///
-    /// The lowest bits are the epoch's. A primary that was replaced may have made writes that nobody else has; were one
-    /// of its versions given again, it would pass for the other value when that node resyncs.
+    /// The lowest bits come from the epoch. A replaced primary may have unreplicated writes. If one of their versions
+    /// were reused, that node's resync would take two different values for the same one.
     /// The bits above them rise with every write, because short CAS uniques derive from those alone.
     func next(_ row: UnsafeMutablePointer<SliceRow>, epoch: UInt32, _ now: Now) -> UInt64 {
         let least = max(
