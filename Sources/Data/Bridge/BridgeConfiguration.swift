@@ -41,9 +41,9 @@ enum Limits {
     static let watch: UInt64 = 10_000
     /// How often the sides are probed and progress is sampled.
     static let probe: UInt64 = 1000
-    /// How long the target may owe a client a reply. Henge's own write timeout is shorter.
+    /// How long the target may take to reply to a client. Henge's own write timeout is shorter.
     static let reply: UInt64 = 6000
-    /// How long a side may owe the bridge a reply. It is long, because an `add` that was given up could still arrive.
+    /// How long a side may take to reply to the bridge. It is long, because a timed-out `add` could still arrive.
     static let ownReply: UInt64 = 30_000
     /// How long a client may take to log in.
     static let login: UInt64 = 10_000

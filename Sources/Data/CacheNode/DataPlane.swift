@@ -21,8 +21,8 @@ package struct DataPlane: ~Copyable {
 
     /// - Parameters:
     ///   - shards: nil on a node without a store, which forwards every request.
-    ///   - openMisses: those of all workers; nil gives a worker that is alone a small table of its own.
-    ///   - keptDeletes: the same.
+    ///   - openMisses: the table that all workers share; nil creates a small private one, for a single worker.
+    ///   - keptDeletes: likewise shared, or private if nil.
     package init(
         worker: UInt16,
         shards: ShardTable?,
@@ -69,17 +69,17 @@ package struct DataPlane: ~Copyable {
 
     // MARK: - Clients' requests
 
-    /// Takes what a client sent, as far as it can be taken now. `bytes` is everything received and not yet taken.
-    /// Returns how many bytes are done with; the session's output has the answers that are ready.
+    /// Processes as much of a client's input as possible. `bytes` is all input that has not been consumed yet. Returns
+    /// the number of bytes consumed. Replies that are ready are in the session's output.
     package mutating func receive(_ bytes: UnsafeRawBufferPointer, session: ClientSession, _ turn: inout Turn) -> Int {
         sessions.receive(bytes, session: session, &router, &turn)
     }
 
-    /// Takes what a client sent if that is one whole request about one key with nothing of the client's before it, to
-    /// be executed with other clients' in `executeGathered`.
+    /// Adds a client's input to the batch for `executeGathered`, if it is exactly one complete single-key request and
+    /// the client has no earlier request pending.
     ///
-    /// False where it is something else, or where no more can be gathered: then it is for `receive`. Until
-    /// `executeGathered`, which `receive` calls too, `bytes` must stay where they are and the session must not go.
+    /// Returns false for other input or if the batch is full; pass the input to `receive` then. `bytes` and the session
+    /// must stay valid until `executeGathered`, which `receive` also calls.
     package mutating func gather(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> Bool {
         sessions.gather(bytes, session, router)
     }
@@ -87,7 +87,7 @@ package struct DataPlane: ~Copyable {
     /// How many requests wait for `executeGathered`.
     package var gatheredCount: Int { sessions.gatheredCount }
 
-    /// Executes what was gathered, in that order; the sessions' outputs have the answers that are ready.
+    /// Executes the gathered requests in order. Replies that are ready are in the sessions' outputs.
     package mutating func executeGathered(_ turn: inout Turn) { sessions.executeGathered(&router, &turn) }
 
     /// Requests that wait for replicas, other nodes, a primary or their item. A hot restart waits for them.
@@ -114,7 +114,7 @@ package struct DataPlane: ~Copyable {
     /// Takes the first of the sessions that the shell must look at; nil where there is none.
     package mutating func takeNextTouched() -> ClientSession? { sessions.responder.scheduler.takeNextTouched() }
 
-    /// Frees the memory of output that has left. The shell calls it after each attempt to send.
+    /// Frees the memory of output that has been sent. The shell calls it after each attempt to send.
     package mutating func reclaim(_ session: ClientSession, sentBytes: Int = 0) {
         sessions.responder.scheduler.reclaim(session)
         sessions.responder.budget.noteSent(sentBytes, to: session)
@@ -148,7 +148,7 @@ package struct DataPlane: ~Copyable {
         sessions.responder.budget.findStalled(among: open, now: now)
     }
 
-    /// Lends a connection a buffer for requests that have come in part, if it has none.
+    /// Lends a connection a buffer for partially received requests, if it has none.
     package mutating func equip(_ input: inout ByteBuffer) { sessions.responder.scheduler.buffers.equip(&input) }
 
     /// Takes an empty buffer of a connection back.
@@ -197,20 +197,20 @@ package struct DataPlane: ~Copyable {
 
     // MARK: - Logins
 
-    /// A client has come.
+    /// Opens the session of a new client connection.
     package mutating func open(_ session: ClientSession) { sessions.authenticator.open(session, &sessions.responder) }
 
-    /// A client has shown a valid certificate of that name. It is let in as the user of the same name, if there is one.
+    /// Opens a session with a verified client certificate. It is logged in as the user of that name, if there is one.
     package mutating func open(_ session: ClientSession, certificate name: String) {
         sessions.authenticator.open(session, certificate: name, &sessions.responder)
     }
 
-    /// Somebody whom the admin port has let in acts on a tenant's keys, or on nobody's.
+    /// Opens a session that the admin port has authorized, for a tenant's keys or, with nil, for keys without a tenant.
     package mutating func open(_ session: ClientSession, administrating tenant: String?) {
         sessions.authenticator.open(session, administrating: tenant, &sessions.responder)
     }
 
-    /// Continues a conversation from `ClientSession.exportState`, in place of `open`. Ask `mayStay` next if the users file
+    /// Restores a session from `ClientSession.exportState`, in place of `open`. Call `mayStay` next if the users file
     /// may have changed in between.
     package mutating func restoreSession(_ state: SessionState, token: Int) -> ClientSession {
         let session = ClientSession(token: token, state: state)
@@ -219,13 +219,13 @@ package struct DataPlane: ~Copyable {
         return session
     }
 
-    /// Who may use the cache; nil: everybody.
+    /// The users that may log in; nil if clients need no login.
     package var users: Users? { sessions.authenticator.users }
 
-    /// Follows a new users file.
+    /// Applies a new users file.
     package mutating func adopt(_ users: Users) { sessions.authenticator.adopt(users) }
 
-    /// Whether a client may stay by the users file as it is now; who has not logged in begins anew.
+    /// Whether the current users file still admits the client. A session that still needs a login is opened again.
     package mutating func mayStay(_ session: ClientSession) -> Bool {
         if sessions.authenticator.mayStay(session, &sessions.responder) { return true }
         sessions.watchers.remove(session)
@@ -234,18 +234,18 @@ package struct DataPlane: ~Copyable {
 
     package var hasJobs: Bool { sessions.authenticator.hasJobs }
 
-    /// What the shell is to do; it answers with `finishLogin` or `finishRefresh`.
+    /// Takes the background jobs for the shell, which reports their results with `finishLogin` or `finishRefresh`.
     package mutating func takeJobs() -> [BackgroundJob] { sessions.authenticator.takeJobs() }
 
-    /// Whose job it is.
+    /// The session that waits for a background job.
     package func session(of job: UInt64) -> ClientSession? { sessions.authenticator.session(of: job) }
 
-    /// What became of a login: who it is, or nil.
+    /// Delivers the result of a password check: the credential, or nil if the login is refused.
     package mutating func finishLogin(_ id: UInt64, _ credential: Credential?) {
         sessions.authenticator.finishLogin(id, credential, &sessions.responder)
     }
 
-    /// What became of new certificates.
+    /// Delivers the result of a certificate reload.
     package mutating func finishRefresh(_ id: UInt64, isDone: Bool) {
         sessions.authenticator.finishRefresh(id, isDone: isDone, &sessions.responder.scheduler)
     }
@@ -271,7 +271,7 @@ package struct DataPlane: ~Copyable {
 
     package var topology: Topology { router.topology }
 
-    /// A new topology: whoever waits for a node that is no longer the primary is sent on.
+    /// Applies a new topology, and reroutes the requests that wait for a node that is no longer their primary.
     package mutating func adopt(_ topology: Topology, _ turn: inout Turn) {
         guard topology.version != router.topology.version else { return }
         executeGathered(&turn)
@@ -286,7 +286,7 @@ package struct DataPlane: ~Copyable {
         router.connected(to: peer, &sessions.responder, &turn)
     }
 
-    /// The connection to a member broke: what was on it has an unknown fate.
+    /// The connection to a member broke, so the outcome of the requests in flight on it is unknown.
     package mutating func disconnected(from peer: PeerNumber, _ turn: inout Turn) {
         router.disconnected(from: peer, &turn)
     }
@@ -299,7 +299,7 @@ package struct DataPlane: ~Copyable {
     /// How many routes this worker has derived from topologies.
     package var visitedSlices: UInt64 { router.visitedSlices }
 
-    /// Bytes have come from a member, even if they are only part of a frame. Writes do not give up on a replica that sends.
+    /// Bytes have arrived from a member, even if only part of a frame. Writes keep waiting for a replica that sends.
     package mutating func noteProgress(of peer: PeerNumber, now: Instant) { router.noteProgress(of: peer, now: now) }
 
     /// Prefetches what the next frames of another node will need.
@@ -335,7 +335,7 @@ package struct DataPlane: ~Copyable {
         router.receive(response, from: peer, &sessions.responder, &turn)
     }
 
-    /// A write that waited for its replicas is through, or lost.
+    /// Completes a write that waited for its replicas. It is either replicated, or its outcome is unknown.
     package mutating func complete(_ completion: Turn.Completion, _ turn: inout Turn) {
         router.complete(completion, &sessions.responder, &turn)
     }
@@ -362,14 +362,14 @@ package struct DataPlane: ~Copyable {
         set { sessions.statistics.source = newValue }
     }
 
-    /// What clients of this worker asked for so far.
+    /// The request counters of this worker's clients.
     package var counters: CommandCounters {
         var counters = sessions.responder.metrics.counters(tenant: 0)
         counters.add(routing: router.counters)
         return counters
     }
 
-    /// The same, but for what tenants asked for.
+    /// The same, excluding tenants' requests.
     package var plainCounters: CommandCounters {
         var counters = sessions.responder.metrics.counts.pointee
         counters.add(routing: router.counters)
@@ -379,7 +379,7 @@ package struct DataPlane: ~Copyable {
     /// What this worker has counted for tenants so far, by number.
     package var tenantCounters: [UInt32: CommandCounters] { sessions.responder.metrics.tenantCounters }
 
-    /// Begins to count anew, for one tenant or, where that is 0, for everybody.
+    /// Resets the counters of one tenant, or all counters if `tenant` is 0.
     package mutating func resetCounters(tenant: UInt32 = 0) {
         sessions.responder.metrics.resetCounters(tenant: tenant)
         if tenant == 0 { router.resetCounters() }
@@ -397,7 +397,7 @@ package struct DataPlane: ~Copyable {
     /// How long requests took so far.
     package var latencyStatistics: Latencies { sessions.responder.metrics.latencies.pointee }
 
-    /// What was answered at once in this turn took so long.
+    /// Records the duration of an event-loop iteration as the latency of the requests that it answered immediately.
     package func endTurn(nanoseconds: UInt64) {
         sessions.responder.metrics.latencies.pointee.endTurn(nanoseconds: nanoseconds)
     }

@@ -1,17 +1,17 @@
 package import Accounts
 package import ClusterCore
 
-/// Bounds of a worker.
+/// A worker's limits and settings.
 package struct DataPlaneConfiguration: Sendable {
     package var itemBytesMax = 1024 * 1024
-    /// How long a request may wait for a primary before it is given up.
+    /// How long a request may wait for a primary before it times out.
     package var requestMilliseconds: UInt64 = 5000
     /// The same for a read that changes nothing, which then is a miss.
     package var readMilliseconds: UInt64 = 5000
     /// The same for any other request about a key whose client waits for the reply.
     package var writeMilliseconds: UInt64 = 5000
-    /// The same for one that has waited behind another of its session which was given up: a client that sends many at once
-    /// does not wait so long for each.
+    /// The shorter timeout of a request that follows a timeout in the same session, so that a pipeline does not wait
+    /// the full time for each of its requests.
     package var requestBehindMilliseconds: UInt64 = 500
     /// How long the disk may take for a record, after which its reads miss.
     package var lookupMilliseconds: UInt64 = 500
@@ -31,7 +31,7 @@ package struct DataPlaneConfiguration: Sendable {
     package var allowsWatch = true
     /// Whether clients may connect by TLS.
     package var hasCertificates = false
-    /// Who may use the cache; nil: everybody.
+    /// The users that may log in; nil if clients need no login.
     package var users: Users?
     /// Only simulations and tests switch a rule off.
     package var rules: ReplicationRules = .all

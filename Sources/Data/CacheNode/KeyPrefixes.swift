@@ -19,7 +19,7 @@ struct KeyPrefixes: Equatable {
 
     /// The index in `names` of the longest prefix that matches; nil if none does, or if an exception does.
     ///
-    /// - Parameter stored: the key as nodes know it.
+    /// - Parameter stored: the key in its stored form (`StoredKey`).
     func index(of stored: UnsafeRawBufferPointer) -> Int? {
         let key = StoredKey.shown(stored)
         return bytes.withUnsafeBufferPointer { bytes in

@@ -1,8 +1,8 @@
 package import ClusterCore
 import PeerProtocol
 
-/// What the control plane publishes and every worker reads: who is there, who is the primary of each slice, who should
-/// have it.
+/// The routing state that the control plane publishes to the workers: the members, each slice's primary, and the
+/// desired placement.
 ///
 /// Immutable: a change is a new value. Being outdated costs a hop, never a wrong answer, since the primary itself
 /// checks every request.
@@ -34,7 +34,7 @@ package final class Topology: Sendable {
         }
     }
 
-    /// The members that take clients, for those that look for them by themselves.
+    /// The members that accept clients, for auto-discovery.
     package struct Clients: Hashable, Sendable {
         /// Where they connect, as each member advertises it; in order.
         package var endpoints: [Endpoint] = []
@@ -75,16 +75,16 @@ package final class Topology: Sendable {
     package let version: UInt64
     package let own: PeerNumber
     package let ringHash: UInt64
-    /// Members that can be asked, own included, by number.
+    /// The members that can receive requests, including this node, ordered by number.
     package let peers: [Peer]
-    /// The primary of each slice; nobody where unknown.
+    /// The primary of each slice; `none` if unknown.
     package let primaries: [PeerNumber]
     package let epochs: [UInt32]
     /// Slices whose primary or epoch differs from the previous version; nil if that is unknown.
     private let changedSlices: [Int]?
     /// How many owners each slice should have.
     package let ownerCount: Int
-    /// The owners that each slice should have, `ownerCount` a slice, primary first; nobody where a member is missing.
+    /// The desired owners: `ownerCount` for each slice, preferred primary first; `none` if a member is missing.
     package let desired: [PeerNumber]
     package let clients: Clients
     /// Links to programs that do not support it are refused.
@@ -94,7 +94,7 @@ package final class Topology: Sendable {
     /// Whether a replica might fail to respond in the primary's place, so that a write would wait until it is repeated. A
     /// member that stops may be gone by then. While this node joins, a replica may not know its generation yet.
     package let needsPrimaryResponses: Bool
-    /// Of a gateway that reaches no node. Its requests fail at once.
+    /// Set at a gateway that reaches no node. Its requests fail at once.
     package let isCutOff: Bool
     /// A node has no lease, or a gateway finds no node with one.
     package let lacksQuorum: Bool

@@ -3,7 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-// The one place where the words of the wire and the words of the store meet.
+// All conversions between the types of the peer protocol and those of the store.
 
 extension RequestFrame.Verb {
     /// The store's operation for a verb that concerns one key.
@@ -29,7 +29,7 @@ extension RequestFrame.Verb {
 }
 
 extension RequestFrame {
-    /// The request as the store takes it, with moments for what the client gave as seconds.
+    /// The request as a store operation, with the client's expiry times made absolute.
     func operation(hash: UInt64, now: Now) -> Operation {
         let expiry = Exptime.absoluteSeconds(exptime, now: now.unixSeconds)
         var operation = Operation(
@@ -54,14 +54,14 @@ extension RequestFrame {
 }
 
 extension Expiry {
-    /// Absolute Unix seconds; 0 is never, and where it has passed.
+    /// Absolute Unix seconds; 0 for both `never` and `past`.
     fileprivate var seconds: UInt32 {
         if case .at(let seconds) = self { seconds } else { 0 }
     }
 }
 
 extension Outcome {
-    /// What is answered beside the value.
+    /// The reply without its value.
     var head: ReplyHead {
         switch self {
         case .hit(let item): ReplyHead(.hit, unique: item.unique, flags: item.flags)
@@ -81,7 +81,7 @@ extension Outcome {
         }
     }
 
-    /// Whether who asked is the one to make the value anew.
+    /// Whether this client has won the right to recompute the value.
     var isWin: Bool { if case .told(_, let facts) = self { facts.isWinner } else { false } }
 
     /// The value that it shows; empty where it shows none.
@@ -102,7 +102,7 @@ extension Outcome {
 }
 
 extension ItemView {
-    /// Writes the item as it travels; without its value where the other side has that.
+    /// Encodes the item for another node. The value can be omitted if that node has it.
     func append(to buffer: inout ByteBuffer, withValue: Bool = true) {
         guard withValue else {
             wire(UnsafeRawBufferPointer(start: nil, count: 0)).append(to: &buffer)

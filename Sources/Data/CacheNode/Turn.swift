@@ -2,7 +2,7 @@ import CacheStore
 package import ClusterCore
 package import PeerProtocol
 
-/// What a call needs to know of the moment.
+/// The current time and lease state, as passed to each call.
 package struct Context: Sendable {
     package var now: Now
     /// Until when this node may serve.
@@ -30,18 +30,18 @@ package struct Context: Sendable {
     var steadyMilliseconds: UInt64 { monotonicMilliseconds &+ pausedMilliseconds }
 }
 
-/// A turn of pure code: its moment, and what it wants done, which is frames to other nodes, answers to clients' requests, and
-/// words for the control plane. The shell sets the moment before each call, empties the rest after every turn, before it waits
-/// again, and keeps its room.
+/// The input and output of pure code in one event-loop iteration: the time, and the resulting frames to other nodes,
+/// replies to clients and signals for the control plane. The shell sets the time before each call. It drains the output
+/// after every iteration, before it waits again, and keeps the buffers' capacity.
 package struct Turn: ~Copyable {
     package var context: Context
     /// Where a frame goes.
     package enum Target: Hashable, Sendable {
-        /// To a member, over the connection on which this thread asks it.
+        /// To a member, over the connection on which this thread sends it requests.
         case peer(PeerNumber)
         /// Back over the connection that a frame came on.
         case link(UInt32)
-        /// Back over the connection on which the member's worker asks, of whatever came on it.
+        /// Over the connection on which that worker of the member sends its requests.
         case caller(PeerNumber, worker: UInt8)
     }
 
@@ -49,7 +49,7 @@ package struct Turn: ~Copyable {
         package var target: Target
         package var start: Int
         package var end: Int
-        /// Whether it leaves with the turn. What does not, leaves with the next frame that does, or after
+        /// Whether it is sent in this iteration. Otherwise it goes with the next urgent frame, or after
         /// `patienceMilliseconds`.
         package var isUrgent = true
     }
@@ -71,8 +71,8 @@ package struct Turn: ~Copyable {
         }
     }
 
-    /// Reads were answered by leave of others that lasts until then. The shell looks before the answers leave, and sets it
-    /// back.
+    /// When the first of the read permits expires that this iteration has used. The shell checks it before it sends the
+    /// replies, and then resets it.
     package var permittedUntil = Instant.distantFuture
     /// Whether anything was answered from this node's store. The shell resets it with `permittedUntil`.
     package var usedLease = false
@@ -125,7 +125,7 @@ package struct Turn: ~Copyable {
         send(to: .peer(peer)) { message.append(to: &$0) }
     }
 
-    /// Hands over the answers, and takes an empty list with room for the next ones.
+    /// Swaps the completions for an empty list, whose capacity is reused.
     package mutating func exchangeCompletions(with list: inout [Completion]) {
         precondition(list.isEmpty, "\(list.count) answers would be lost")
         swap(&completions, &list)

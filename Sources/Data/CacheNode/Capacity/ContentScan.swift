@@ -29,7 +29,7 @@ package struct ContentScan: Sendable {
     }
 
     fileprivate struct Item {
-        /// As nodes know it; nil on disk.
+        /// The stored form of the key (`StoredKey`); nil for an item on disk.
         var key: [UInt8]?
         var bytes: Int
         var isRead: Bool
@@ -44,11 +44,11 @@ package struct ContentScan: Sendable {
         var overheadWeight: Double
     }
 
-    /// About so many items are looked at in all, and at most so many under one hold of a lock.
+    /// The approximate number of items to sample. The next constant limits the items sampled from one slice.
     static let itemsMax = 16_384
     private static let sliceItemsMax = 128
     private static let stepItemsMin = 512
-    /// About so many values are copied, each up to a length, and all up to a sum.
+    /// The approximate number of values to copy. The next constants limit the bytes of each and of all together.
     private static let valuesWanted = 512.0
     private static let valueBytesMax = 8192
     private static let copiedBytesMax = 2 << 20

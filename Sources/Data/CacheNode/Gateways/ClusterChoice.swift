@@ -25,7 +25,7 @@ struct ClusterChoice {
     /// Their ids. Empty until the first update if the previous process passed none.
     private(set) var ids: [NodeID]
     private(set) var hasUpdate = false
-    /// The unknown nodes that have responded since the last update, and when each first did. Looked up only.
+    /// The unknown nodes that have responded since the last update, and when each first did. Never iterated.
     private var strangers: [Endpoint: (node: NodeID, since: Instant)] = [:]
     private var hasIgnoredCluster = false
 

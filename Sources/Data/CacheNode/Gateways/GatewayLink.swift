@@ -18,7 +18,7 @@ package struct GatewayLink: Sendable {
     private static let headBytes = 1024
 
     package let number: UInt32
-    /// Who calls. A new link of the same caller replaces the old one, whose unread requests the gateway sends again.
+    /// Who opened the link. Its next link replaces this one, and the gateway resends the unread requests.
     package let caller: (gateway: NodeID, worker: UInt8)
     package let isRelayed: Bool
     private let callSerial: UInt64

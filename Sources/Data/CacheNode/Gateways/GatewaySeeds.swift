@@ -12,7 +12,7 @@ struct GatewaySeeds {
     private static let resolveMilliseconds: UInt64 = 1000
 
     let names: [HostAndPort]
-    /// Looked up only. A name whose first lookup has not ended has no entry.
+    /// Never iterated. A name whose first lookup has not ended has no entry.
     private var results: [HostAndPort: Result] = [:]
     /// When the lookups began that are under way, one per name.
     private var openLookups: [HostAndPort: Instant] = [:]

@@ -9,7 +9,7 @@ struct RouteHistory: Sendable {
 
     private(set) var topology: Topology?
     private var nodes: [TopologyUpdate.Node] = []
-    /// The number for gateways, by the topology's number; nobody for a generation that is no member.
+    /// The number for gateways, indexed by the topology's number; `none` for a generation that is not a member.
     private var aliases: [PeerNumber] = []
     private var primaries: [PeerNumber] = []
     private var owners: [PeerNumber] = []

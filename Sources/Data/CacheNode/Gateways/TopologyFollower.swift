@@ -55,7 +55,7 @@ package struct TopologyFollower {
     private static let roundMilliseconds: ClosedRange<UInt64> = 50...100
     /// A gateway is cut off only when it has heard nothing for this long, so it outlasts the hot restart of a single node.
     private static let cutOffMilliseconds: UInt64 = 500
-    /// A delayed update shows too early a cluster time, so the latest of so many counts.
+    /// A delayed update reports a cluster time that is too early, so the maximum of this many samples is used.
     private static let clockSamplesMax = 8
 
     private let startedAt: Instant

@@ -2,7 +2,7 @@ package import ClusterCore
 
 /// The bytes that a thread has for other nodes and that the kernel has not taken. The shell keeps it current.
 package struct LinkBacklog: Sendable {
-    /// So few links are left to their own limits, so that a node which fails does not stop the traffic to the others.
+    /// Up to this many links with a backlog have only per-link limits, so a failing node does not block the others.
     static let independentLinksMax = 4
 
     /// For all nodes together.

@@ -1,23 +1,22 @@
 package import ClusterCore
 
-/// Whether a worker's frames to other nodes leave with their turn, or wait for those of the next one.
+/// Decides whether a worker sends its frames to other nodes now, or corks them until the next event-loop iteration.
 ///
-/// A packet costs the two kernels as much as several requests cost the two nodes. So a worker under load first looks whether there
-/// is more to do, and sends when there is not: it never sleeps on frames. One that has a single thing to do sends at once.
+/// A packet costs the kernels as much as several requests cost the nodes. A busy worker therefore polls for more work
+/// first, and sends once there is none: it never sleeps with corked frames. After a single event it sends at once.
 package struct LinkCork: Sendable {
-    /// Frames leave with the first turn that ends so long after theirs began. More is fewer packets from a worker that is never
-    /// idle, and as much more latency for each hop.
+    /// The longest that frames stay corked, checked at the end of each iteration. A higher value saves packets on a
+    /// worker that is never idle, and adds as much latency to each hop.
     package static let nanosecondsMax: UInt64 = 500_000
-    /// From so many bytes on, for all members together, nothing is won by more.
+    /// The limit on corked bytes, for all members together. Larger batches gain nothing.
     package static let bytesMax = 64 * 1024
 
-    /// What becomes of the frames.
     package enum CorkDecision: Sendable {
-        /// They wait, and the next turn follows at once.
+        /// Keep the frames, and start the next iteration immediately.
         case wait
-        /// They leave, for there is nothing else to do.
+        /// Send them, because there is no other work.
         case send
-        /// They leave, for a limit is reached.
+        /// Send them, because a limit is reached.
         case limit
     }
 
@@ -25,11 +24,11 @@ package struct LinkCork: Sendable {
 
     package init() {}
 
-    /// To be asked at the end of each turn.
+    /// Call it at the end of each event-loop iteration.
     ///
     /// - Parameters:
-    ///   - eventCount: how many connections had something for this turn.
-    ///   - bytes: of the frames that are to leave.
+    ///   - eventCount: how many connections had events in this iteration.
+    ///   - bytes: the size of the unsent frames.
     package mutating func endTurn(began: Instant, now: Instant, eventCount: Int, bytes: Int) -> CorkDecision {
         let earlier = since.take()
         guard bytes > 0, eventCount > (earlier == nil ? 1 : 0) else { return .send }

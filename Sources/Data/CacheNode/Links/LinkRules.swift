@@ -1,47 +1,47 @@
 package import ClusterCore
 package import PeerProtocol
 
-// Which connections a thread of a node has with other members, and what their ends mean.
+// The state of one thread's connections with other members, and the consequences when they open or close.
 //
-//   called ──its machine answers──▶ reached ──it says who it is──▶ works     opened by this thread: frames go out on it
-//                                                                  works     opened by the member: answers go back on it
+//   called ──TCP connects──▶ reached ──hello arrives──▶ works     opened by this thread: carries its frames
+//                                                       works     opened by the member: carries the responses to it
 //
-// Each thread has one connection for what it has to say to a member; so what two threads say to each other keeps its order,
-// and what a connection takes with it can be told. *Paired workers*, the workers of the same number in two nodes, share
-// one, whoever opened it: then the requests of one and its answers to the other are one packet. Other threads have one
-// for each direction.
+// Each thread sends to a member on one connection, so frames between two threads stay in order, and it is known which
+// frames a broken connection may have lost. *Paired workers*, those with the same index on two nodes, share one
+// connection regardless of who opened it, so that requests and responses can share a packet. Other threads have one
+// connection for each direction.
 //
-// Paired workers that call each other at once keep the call of the lesser node, as Erlang's nodes do. A paired worker
-// that calls later has given up what there was, and its call takes the place of that; the serial in a hello tells a
-// later call from a late one.
+// If paired workers connect simultaneously, the connection from the lower node id wins, as in Erlang. A worker that
+// connects later has abandoned the old connection, so the new one replaces it. The serial in the hello distinguishes a
+// newer attempt from a delayed one.
 //
-// The sockets are others': the node's event loops and the simulator's network say what became of a connection, which they
-// number as they like, and do what is answered.
+// This type does no I/O. The node's event loops and the simulator's network number the connections, report their
+// events, and carry out the results.
 
 /// The rules of one thread's connections with other members.
 package struct LinkRules: Sendable {
-    /// How long after the end of a connection, or of an attempt, a member is called again; see `RedialSchedule`.
+    /// The delay before reconnecting, after a connection or an attempt has ended; see `RedialSchedule`.
     package static let retryMilliseconds: UInt64 = 50
     static let announcementMilliseconds: UInt64 = 5
-    /// Calls that begin in one event-loop iteration. With encryption each costs a key pair.
+    /// The most connection attempts that start in one event-loop iteration. With encryption each costs a key pair.
     static let callsPerTurnMax = 16
-    /// How long an attempt may take to reach the member's machine. A write waits a third of that for a replica, so
-    /// nobody who is further away could be one. The kernel by itself would call again after one second, three and
-    /// seven, and find the way open long after a cut was over.
+    /// The TCP connect timeout. A write waits a third of this for a replica, so a more distant node could not be one.
+    /// The kernel alone would retry after one, three and seven seconds, and so reconnect long after a partition has
+    /// healed.
     package static let attemptMilliseconds: UInt64 = 300
     /// The same through a relay, which includes the handshake with it.
     static let relayedAttemptMilliseconds: UInt64 = 1000
-    /// How long a member that is gone by gossip may still answer what it was asked: one that left in order has done with
-    /// everything, and nobody need wonder whether a write took effect.
+    /// How long a connection stays open after gossip has removed its member. A node that left gracefully can still
+    /// deliver its last responses, so that no write has an unknown outcome.
     package static let farewellMilliseconds: UInt64 = 300
-    /// A node that pauses for this long may have missed that its lease was given up.
+    /// A node that pauses for this long may not have noticed that it lost its lease.
     package static let pauseMilliseconds: UInt64 = 50
 
-    /// What the beginning or the end of a connection means.
+    /// The consequence of a connection opening or closing.
     package enum Change: Hashable, Sendable {
-        /// Frames can be sent to the member, or none before the next connection works.
+        /// Whether frames can be sent to the member from now on.
         case connection(to: PeerNumber, isUp: Bool)
-        /// What the member had to say may be lost.
+        /// Frames from the member may have been lost.
         case interruption(from: PeerNumber)
     }
 
@@ -64,18 +64,18 @@ package struct LinkRules: Sendable {
     private struct Link: Sendable {
         var peer: PeerNumber
         var nodeGeneration: NodeGeneration
-        /// Which of the member's threads asks on it; nil where only this one does.
+        /// The member's thread that sends requests on it; nil if only this thread does.
         var caller: UInt8?
         var stage: Stage
-        /// Of the paired worker's hello; 0 where it is not shared.
+        /// The serial in the paired worker's hello; 0 if the connection is not shared.
         var serial: UInt64 = 0
         /// The newest cluster version that the member supports; nil until it has sent its hello.
         var supported: ClusterVersion?
-        /// Whoever opened it.
+        /// Whether it passes through a relay, regardless of which side opened it.
         var isRelayed = false
         /// The member through which this thread has opened it.
         var relay: NodeID?
-        /// Of the hello with which the member has opened it.
+        /// The serial in the hello with which the member opened it.
         var callSerial: UInt64 = 0
     }
 
@@ -84,17 +84,17 @@ package struct LinkRules: Sendable {
     private let clusterRules: ClusterRules
     private var topology: Topology?
     private var links: [UInt32: Link] = [:]
-    /// Those on which this thread asks, or is about to.
+    /// The connections on which this thread sends requests, including those still being opened.
     private var outgoing: [PeerNumber: UInt32] = [:]
-    /// Those on which threads of each member ask; usually one.
+    /// The connections on which each member's threads send requests; usually one.
     private var incoming: [PeerNumber: [UInt32]] = [:]
     private var serial: UInt64 = 0
     private var redials: RedialSchedule
     /// See `PathFinder.relays`.
     private var relays: [NodeID: NodeID] = [:]
-    /// Of this thread's last call.
+    /// The serial of this thread's last connection attempt.
     private var callSerial: UInt64 = 0
-    /// When `overdue` or `due` may have something next, no later.
+    /// The earliest time at which `overdue` or `due` may return something.
     package private(set) var nextDeadline = Instant.distantFuture
 
     package init(
@@ -109,11 +109,11 @@ package struct LinkRules: Sendable {
         redials = RedialSchedule(isGateway: isGateway)
     }
 
-    // MARK: - Calling
+    // MARK: - Connecting
 
-    /// Follows the members.
+    /// Applies a new member list.
     ///
-    /// - Returns: connections with those that are gone, to be closed.
+    /// - Returns: the connections with departed members, which the caller must close.
     package mutating func adopt(_ topology: Topology, now: Instant) -> [UInt32] {
         let old = exchange(&self.topology, with: topology)
         guard topology.peers != old?.peers || topology.clusterVersion != old?.clusterVersion else { return [] }
@@ -139,9 +139,9 @@ package struct LinkRules: Sendable {
         return gone.sorted()
     }
 
-    /// Follows the `PathFinder`.
+    /// Applies the relays that the `PathFinder` has chosen.
     ///
-    /// - Returns: the connections on paths that are given up, to be closed.
+    /// - Returns: the connections on paths that are no longer used, which the caller must close.
     package mutating func adopt(relays: [NodeID: NodeID]) -> [UInt32] {
         let old = exchange(&self.relays, with: relays)
         let outdated = links.filter { _, link in
@@ -153,29 +153,29 @@ package struct LinkRules: Sendable {
         return outdated.keys.sorted()
     }
 
-    /// The member through which another one is to be called; nil to call it directly.
+    /// The member that relays connections to `peer`; nil to connect directly.
     package func relay(for peer: Topology.Peer) -> Topology.Peer? {
         relays[peer.nodeGeneration.node].flatMap { topology?.peer(withID: $0) }
     }
 
-    /// Whether a call has not reached its member's machine. If it ends so, the path is suspect.
+    /// Whether an attempt has not reached the member's host yet. If it ends in this state, the path is suspect.
     package func isUnanswered(_ link: UInt32) -> Bool {
         if case .called = links[link]?.stage { true } else { false }
     }
 
-    /// Whether the connection is with an earlier generation of that node. A process that goes on in another generation
-    /// asks again what it had asked there: read after that, a write would take effect twice.
+    /// Whether the connection belongs to an earlier generation of that node. The new generation retries its requests,
+    /// so a write that was still read from the old connection would take effect twice.
     private func isOutlived(_ link: Link, by nodeGeneration: NodeGeneration) -> Bool {
         link.nodeGeneration.node == nodeGeneration.node && link.nodeGeneration.generation < nodeGeneration.generation
             && rules.ignoresOldGenerations
     }
 
-    /// Attempts that have taken too long, and connections to members that are gone for long enough, to be closed.
+    /// The connections to close: attempts that have timed out, and connections that have lingered long enough.
     package func overdue(_ now: Instant) -> [UInt32] {
         links.filter { link in link.value.stage.end.map { $0 <= now } ?? false }.keys.sorted()
     }
 
-    /// Members that are to be called now.
+    /// The members to connect to now.
     package mutating func due(_ now: Instant) -> [Topology.Peer] {
         let due = Array(unconnected.filter { redials[$0.number] <= now }.prefix(Self.callsPerTurnMax))
         for peer in due { redials.postpone(peer.number, hasFailed: false, now: now) }
@@ -194,9 +194,9 @@ package struct LinkRules: Sendable {
         for link in links.values { nextDeadline = min(nextDeadline, link.stage.end ?? .distantFuture) }
     }
 
-    // MARK: - What becomes of connections
+    // MARK: - Connection events
 
-    /// A member is being called.
+    /// Records the start of a connection attempt.
     package mutating func called(_ peer: Topology.Peer, as link: UInt32, now: Instant) {
         let via = relay(for: peer)?.nodeGeneration.node
         let until = now.advanced(
@@ -214,10 +214,10 @@ package struct LinkRules: Sendable {
         nextDeadline = min(nextDeadline, until)
     }
 
-    /// The member's machine has taken the call.
+    /// The member's host has accepted the connection.
     ///
-    /// - Parameter own: who this thread is.
-    /// - Returns: what is to be said first.
+    /// - Parameter own: this thread's identity.
+    /// - Returns: the hello to send.
     package mutating func reached(_ link: UInt32, own: Hello) -> Hello {
         links[link]?.stage = .reached
         var own = restricted(own)
@@ -249,9 +249,9 @@ package struct LinkRules: Sendable {
         return hello
     }
 
-    /// The side that was called says who it is.
+    /// Handles the hello that arrives on a connection which this thread opened.
     ///
-    /// - Returns: what it means that the connection works now; nil where it is to be closed.
+    /// - Returns: the resulting changes; nil if the connection must be closed.
     package mutating func greeted(_ link: UInt32, by hello: Hello) -> [Change]? {
         guard var called = links[link], case .reached = called.stage, hello.clusterName == clusterName,
             topology?.peer(called.peer)?.nodeGeneration == hello.nodeGeneration,
@@ -268,11 +268,11 @@ package struct LinkRules: Sendable {
 
     /// A thread of a member has opened a connection to this one.
     ///
-    /// - Returns: nil where it is to be closed. Else earlier ones, to be closed before it is `accepted`. What was sent there must
-    ///   not be read after what comes here: the member has given that up, and asked others, or asks again.
+    /// - Returns: nil to refuse it, or else the older connections to close before `accepted`. Their unread frames must
+    ///   not be processed after the new connection's, because the member has retried them here or elsewhere.
     package func displaced(by hello: Hello, from peer: PeerNumber, own: Hello) -> [UInt32]? {
         if let sharing = hello.sharing, sharing.addressee != own.nodeGeneration { return nil }
-        // A call for the previous user of this address would displace the caller's working connection.
+        // A connection meant for the previous node at this address would displace the initiator's working one.
         if let addressee = hello.addressee, addressee != own.node, clusterRules.allowsAddressReuse {
             return nil
         }
@@ -295,9 +295,9 @@ package struct LinkRules: Sendable {
         hello.worker == own.worker ? hello.sharing?.serial : nil
     }
 
-    /// Takes a member's connection, once those that it has `displaced` have ended.
+    /// Accepts a member's connection, after those returned by `displaced` have been closed.
     ///
-    /// - Returns: what is to be said first, and what it means that the connection works.
+    /// - Returns: the hello to send, and the resulting changes.
     package mutating func accepted(
         _ hello: Hello,
         from peer: PeerNumber,
@@ -325,7 +325,7 @@ package struct LinkRules: Sendable {
         return (sharing(own, with: hello.nodeGeneration), changes(of: link, isUp: true))
     }
 
-    /// A connection has ended, whoever ended it. That means nothing to others where it never worked.
+    /// Records that either side has closed a connection. One that was never established causes no changes.
     package mutating func ended(_ link: UInt32, now: Instant) -> [Change] {
         let changes = changes(of: link, isUp: false)
         guard let ended = links.removeValue(forKey: link) else { return changes }
@@ -346,42 +346,42 @@ package struct LinkRules: Sendable {
         }
         let heard: [Change] = link.caller == nil ? [] : [.interruption(from: link.peer)]
         let said: [Change] = outgoing[link.peer] == number ? [.connection(to: link.peer, isUp: isUp)] : []
-        // Streams end while there is no way, so that none begins only to end again.
+        // Interrupt streams while the link counts as down, or they would restart only to be interrupted again.
         return isUp ? heard + said : said + heard
     }
 
-    /// Connections on which this thread asks, to be closed where it is to say who it is anew.
+    /// The connections on which this thread sends requests. Close them when it has to send a new hello.
     package var outgoingLinks: [UInt32] { outgoing.values.sorted() }
 
-    /// After `outgoingLinks` were closed: calls again as soon as gossip has had time to announce the new generation.
+    /// After `outgoingLinks` were closed: reconnects once gossip has had time to announce the new generation.
     package mutating func callSoon(now: Instant) {
         redials.hasten(to: now.advanced(byMilliseconds: Self.announcementMilliseconds))
         refreshDeadline()
     }
 
-    /// The connection on which frames for a member leave; nil where none works.
+    /// The established connection for frames to a member; nil if there is none.
     package func link(to peer: PeerNumber) -> UInt32? {
         guard let link = outgoing[peer], case .works = links[link]?.stage else { return nil }
         return link
     }
 
-    /// Whether answers to a member leave on the connection.
+    /// Whether responses to a member are sent on the connection.
     package func carriesAnswers(_ link: UInt32) -> Bool { links[link]?.caller != nil }
 
-    /// The connection on which a member's worker asks.
+    /// The connection on which a member's worker sends requests.
     package func link(from peer: PeerNumber, caller: UInt8) -> UInt32? {
         incoming[peer]?.first { links[$0]?.caller == caller }
     }
 
     // MARK: - Pauses
 
-    /// Whether what a thread is about to send may be outdated, since the lease under which it answered has ended in its turn:
-    /// it ends the connections, of clients and of nodes, on which answers would leave.
+    /// Whether a thread's unsent replies may be stale, because its lease or a read permit expired during the event-loop
+    /// iteration. If so, it must close the client and node connections that would carry them.
     ///
     /// - Parameters:
-    ///   - leaseUntil: by now, which may be earlier than it was.
-    ///   - permittedUntil: how long others let this node answer what it answered in the turn.
-    ///   - usedLease: false if the turn only forwarded, which needs no lease.
+    ///   - leaseUntil: the lease's current expiry, which may have moved to an earlier time.
+    ///   - permittedUntil: when the read permits expire that the iteration used.
+    ///   - usedLease: false if the iteration only forwarded requests, which needs no lease.
     package static func areAnswersOutdated(
         turnBegan: Instant,
         now: Instant,

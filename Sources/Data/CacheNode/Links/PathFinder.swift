@@ -106,7 +106,7 @@ package struct PathFinder: Sendable {
         refreshDeadline()
     }
 
-    /// A call to the member has failed, a connection with it has stalled, or it has called through a relay.
+    /// Call it if connecting to the member failed, a connection stalled, or the member connected through a relay.
     package mutating func suspect(_ peer: PeerNumber, now: Instant) {
         guard rules.relaysBrokenLinks, let topology, topology.clusterVersion >= .fourth, topology.peers.count > 2,
             let target = topology.peer(peer)?.nodeGeneration.node

@@ -13,7 +13,7 @@ package struct BufferStatistics: Counts, Hashable {
     package var memoryWaits: UInt64 = 0
     /// Connections that were closed because they held memory without progress while others waited for it.
     package var stalledClients: UInt64 = 0
-    /// What the requests take that wait for a record or a refill, and how often one has begun to.
+    /// The memory of requests that wait for a disk record or a refill, and the number of such waits.
     package var pendingLookupBytes = 0
     package var lookupWaits: UInt64 = 0
     /// Reads for which the disk was late, and requests that were sent back to wait at their coordinator.

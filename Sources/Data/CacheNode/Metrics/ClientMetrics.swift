@@ -2,12 +2,12 @@ import ClusterCore
 
 /// What a worker measures of its clients' requests. Each part has a stable address, so sessions can point to their counters.
 struct ClientMetrics: ~Copyable {
-    /// Counts of this worker, but for tenants' requests.
+    /// This worker's counters, excluding tenants' requests.
     let counts = UnsafeMutablePointer<CommandCounters>.allocate(capacity: 1)
     /// How long requests took.
     let latencies = UnsafeMutablePointer<Latencies>.allocate(capacity: 1)
     let sampler = UnsafeMutablePointer<RequestSampler>.allocate(capacity: 1)
-    /// Counts for each tenant, by number; they stay, since sessions point to them.
+    /// Counters by tenant number. They are never removed, because sessions point to them.
     private var accounts: [UInt32: UnsafeMutablePointer<CommandCounters>] = [:]
 
     init(worker: UInt16) {
@@ -27,7 +27,7 @@ struct ClientMetrics: ~Copyable {
     /// What has been counted for tenants so far, by number.
     var tenantCounters: [UInt32: CommandCounters] { accounts.mapValues(\.pointee) }
 
-    /// What has been counted for one tenant or, where that is 0, for everybody.
+    /// The counters of one tenant, or the totals if `tenant` is 0.
     func counters(tenant: UInt32) -> CommandCounters {
         guard tenant == 0 else { return accounts[tenant]?.pointee ?? CommandCounters() }
         var sum = counts.pointee
@@ -45,7 +45,7 @@ struct ClientMetrics: ~Copyable {
         return account
     }
 
-    /// Begins to count anew, for one tenant or, where that is 0, for everybody.
+    /// Resets the counters of one tenant, or all counters if `tenant` is 0.
     func resetCounters(tenant: UInt32) {
         if tenant == 0 { counts.pointee = CommandCounters() }
         for (number, account) in accounts where tenant == 0 || number == tenant { account.pointee = CommandCounters() }

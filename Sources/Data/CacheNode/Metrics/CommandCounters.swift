@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// Counters of one worker, in memcached's terms: where the client is connected.
+/// One worker's counters, as memcached defines them. A request counts on the node to which its client is connected.
 package struct CommandCounters: Counts, Hashable {
     package var getHits: UInt64 = 0
     package var getMisses: UInt64 = 0
@@ -21,7 +21,7 @@ package struct CommandCounters: Counts, Hashable {
     package var metas: UInt64 = 0
     package var tooLarge: UInt64 = 0
     package var noMemory: UInt64 = 0
-    /// Times that a connection had to let others go first, because it had used up its keys for one turn.
+    /// Times that a connection had to yield, because it had reached its limit of keys for one event-loop iteration.
     package var yields: UInt64 = 0
     package var forwarded: UInt64 = 0
     /// Of `getHits`, those that another node found.
@@ -30,9 +30,9 @@ package struct CommandCounters: Counts, Hashable {
     package var timedOut: UInt64 = 0
     package var ambiguous: UInt64 = 0
     package var served: UInt64 = 0
-    /// Of those, writes that were sent in an epoch that is over, and refused.
+    /// Of `served`, writes that were refused because they were sent in an earlier epoch.
     package var outdated: UInt64 = 0
-    /// Of those, writes that were returned to their coordinator because they had been under way for too long.
+    /// Of `served`, writes that were returned to their coordinator because they had been in transit for too long.
     package var overtaken: UInt64 = 0
     /// Overdue writes of clients that had closed their connections, which were dropped or deleted their keys.
     package var abandonedWrites: UInt64 = 0
@@ -47,7 +47,7 @@ package struct CommandCounters: Counts, Hashable {
     /// Reads whose value came from a gateway's near cache, and their bytes.
     package var nearHits: UInt64 = 0
     package var nearSavedBytes: UInt64 = 0
-    /// Of the values that were long enough for it, and came from a node.
+    /// The bytes of values that were large enough for the near cache, but were fetched from a node.
     package var nearFetchedBytes: UInt64 = 0
     /// Reads that waited for another read's value, and those that needed a further request.
     package var nearWaits: UInt64 = 0

@@ -38,12 +38,12 @@ package struct LatencyHistogram: BitwiseCopyable, Sendable {
     package var buckets: [UInt64] { counts.indices.map { counts[$0] } }
 }
 
-/// How long the requests of a worker's clients took, from the turn that read them to the one that answered them.
+/// Request latencies of a worker's clients, from the event-loop iteration that read a request to the one that replied.
 ///
-/// Those that are answered at once are counted alone: all of a turn took what the turn did, so one reading of the clock is
-/// enough for all.
+/// Requests that are answered immediately are only counted. They all get the iteration's duration as their latency, so
+/// one clock reading covers them.
 package struct Latencies: Sendable {
-    /// What was asked, and where the answer came from.
+    /// Read or write, and local or forwarded.
     package enum Kind: Int, CaseIterable, Sendable {
         case localRead
         case localWrite
@@ -62,9 +62,9 @@ package struct Latencies: Sendable {
 
     private var histograms = InlineArray<4, LatencyHistogram>(repeating: LatencyHistogram())
     private var errors = InlineArray<4, UInt64>(repeating: 0)
-    /// When a request was given up last, since nobody had answered it in time.
+    /// When a request last timed out.
     package internal(set) var gaveUpAt: Instant?
-    /// Answered in this turn.
+    /// Requests answered in the current event-loop iteration.
     private var reads: UInt64 = 0
     private var writes: UInt64 = 0
 
@@ -77,19 +77,19 @@ package struct Latencies: Sendable {
 
     mutating func countError(_ kind: Kind) { errors[kind.rawValue] &+= 1 }
 
-    /// A request is taken; where it is not answered in this turn after all, `isLater` says so.
+    /// Counts a request as answered in this iteration. `isLater` undoes that for a request that has to wait.
     @inline(__always)
     mutating func take(isRead: Bool, isLater: Bool = false) {
         let change: UInt64 = isLater ? .max : 1
         if isRead { reads &+= change } else { writes &+= change }
     }
 
-    /// A request of an earlier turn is answered.
+    /// Records the latency of a request that was read in an earlier iteration.
     mutating func record(_ kind: Kind, nanoseconds: UInt64) {
         histograms[kind.rawValue].record(nanoseconds: nanoseconds)
     }
 
-    /// The turn is over.
+    /// Records the iteration's duration for the requests that `take` has counted.
     mutating func endTurn(nanoseconds: UInt64) {
         if reads > 0 { histograms[Kind.localRead.rawValue].record(nanoseconds: nanoseconds, times: reads) }
         if writes > 0 { histograms[Kind.localWrite.rawValue].record(nanoseconds: nanoseconds, times: writes) }
@@ -106,11 +106,11 @@ package struct Latencies: Sendable {
     }
 }
 
-/// What passed between this node and one generation of a member.
+/// Replication statistics for one generation of a member.
 package struct PeerStatistics: Sendable {
-    /// How long answers waited whose last replica was the member's.
+    /// How long replies waited when this member was the last replica to acknowledge.
     package var waits = LatencyHistogram()
-    /// Of slices that it resynced from this node.
+    /// The resync data that this node has sent to the member.
     package var sentBytes: UInt64 = 0
 
     package init() {}

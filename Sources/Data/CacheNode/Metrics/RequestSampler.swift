@@ -2,12 +2,12 @@ import ClusterCore
 
 /// A sample of the requests of a worker's clients, from which `Traffic` finds hot keys and prefixes on another thread.
 ///
-/// A fixed share would cost a busy worker too much and tell too little of a quiet one. So there is room for a fixed number:
-/// when that is full, every second sample goes, and requests are looked at half as often. A request costs a decrement, and
-/// a second costs the same whatever the load.
+/// A fixed rate would cost a busy worker too much and give too few samples on a quiet one. So the buffer has a fixed
+/// size: when it is full, every second sample is dropped and the rate is halved. A request costs one decrement, and the
+/// cost of sampling per second does not depend on the load.
 struct RequestSampler: ~Copyable {
     static let samplesMax = 512
-    /// One of so many requests is looked at, at most.
+    /// At most one in this many requests is sampled, on average.
     static let distanceMin: UInt64 = 8
 
     private let samples = UnsafeMutablePointer<RequestSamples.Sample>.allocate(capacity: samplesMax)
@@ -26,7 +26,7 @@ struct RequestSampler: ~Copyable {
         keys.deallocate()
     }
 
-    /// Counts a request; true where it is to be noted, as soon as its outcome is known.
+    /// Counts a request. Returns true if it is to be recorded once its outcome is known.
     @inline(__always)
     mutating func isDue() -> Bool {
         left &-= 1
@@ -35,7 +35,7 @@ struct RequestSampler: ~Copyable {
         return true
     }
 
-    /// The distance varies around its mean, or a client with a rhythm could hide.
+    /// The interval is random around its mean, so that a periodic request pattern is not missed.
     @inline(never)
     private mutating func draw() { left = 1 + random.next() % (2 * distance - 1) }
 
@@ -57,7 +57,7 @@ struct RequestSampler: ~Copyable {
         UnsafeMutableRawBufferPointer(start: keys + index * StoredKey.bytesMax, count: Int(samples[index].keyBytes))
     }
 
-    /// What was noted since the last call. Goes on at a distance at which the same load fills three quarters of the room.
+    /// Takes the samples since the last call, and sets the rate so that the same load fills 3/4 of the buffer.
     mutating func drain(now: Instant) -> RequestSamples {
         var bytes: [UInt8] = []
         for index in 0..<count { bytes.append(contentsOf: key(index)) }
@@ -89,6 +89,6 @@ package struct RequestSamples: Sendable {
     /// For how many requests each sample stands.
     var weight: UInt64
     var samples: [Sample]
-    /// As nodes know them (`StoredKey`), one behind the other.
+    /// The keys in their stored form (`StoredKey`), concatenated.
     var keys: [UInt8]
 }

@@ -18,20 +18,20 @@ package struct Traffic: Sendable {
 
     /// A key, or a prefix without its separator.
     package struct Name: Hashable, Sendable {
-        /// 0: nobody's.
+        /// 0 for keys without a tenant.
         package var tenant: UInt32
         package var bytes: [UInt8]
     }
 
-    /// What was asked for in a while.
+    /// The requests of one time interval.
     package struct Part: Sendable {
         package var keys: [Name: Tally] = [:]
         package var prefixes: [Name: Tally] = [:]
-        /// What has no prefix, or one that was dropped.
+        /// Requests whose key has no prefix, or a prefix that was dropped.
         package var other = Tally()
-        /// As many as the users file has.
+        /// Bounded by the number of tenants in the users file.
         package var tenants: [UInt32: Tally] = [:]
-        /// When its first samples were told.
+        /// When its first samples were reported.
         var since: Instant
 
         mutating func trim() {
@@ -39,7 +39,7 @@ package struct Traffic: Sendable {
             other.add(Self.trim(&prefixes))
         }
 
-        /// Keeps the largest; of equals all or none, so that the order of a dictionary does not show. Returns what went.
+        /// Keeps the top entries, and returns the sum of the rest. Ties are treated alike, which is deterministic.
         private static func trim(_ tallies: inout [Name: Tally]) -> Tally {
             var dropped = Tally()
             guard tallies.count > Traffic.namesKept else { return dropped }
@@ -56,7 +56,7 @@ package struct Traffic: Sendable {
     /// A part that is over, or has more than `namesMax` keys or prefixes, keeps so many of each.
     static let namesKept = 256
     static let namesMax = 2048
-    /// A key that was sampled less often was met by chance.
+    /// A key with fewer samples may have been sampled by chance, and does not count as hot.
     static let hotSamplesMin: UInt64 = 3
     private static let partMilliseconds: UInt64 = 10_000
     private static let windowMilliseconds: UInt64 = 60_000
@@ -119,7 +119,7 @@ package struct Traffic: Sendable {
         parts.filter { now.milliseconds(since: $0.since) < Self.windowMilliseconds }
     }
 
-    /// The last minute, and in how many seconds all that was asked for: fewer where requests began later.
+    /// The totals of the last minute, and the seconds that they cover: fewer if the requests began later.
     package func sum(now: Instant) -> (sum: Part, seconds: Double) {
         let parts = recent(now)
         var sum = Part(since: parts.first?.since ?? now)
@@ -130,7 +130,7 @@ package struct Traffic: Sendable {
             sum.other.add(part.other)
         }
         sum.keys = sum.keys.filter { $0.value.samples >= Self.hotSamplesMin }
-        // Samples are told at the end of their second.
+        // Samples are reported at the end of their second.
         return (sum, Double(now.milliseconds(since: sum.since) / 1000 + 1))
     }
 }

@@ -23,8 +23,8 @@ struct BatchPrefetcher: ~Copyable {
         heads.deallocate()
     }
 
-    /// Asks for the memory that the batch will read: the pages' headers first, then all index lines, then all items, so
-    /// that the lines of different keys arrive side by side. One hold of a lock for each shard and pass.
+    /// Prefetches the memory that the batch will read: all page headers, then all index lines, then all items, so that
+    /// the cache misses of different keys overlap. It locks each shard once per pass.
     func prefetch<Details>(
         _ keys: UnsafeMutablePointer<RoutedRequest<Details>>,
         _ count: Int,
@@ -57,7 +57,7 @@ struct BatchPrefetcher: ~Copyable {
         _ used: UInt64,
         _ shards: LocalShards
     ) {
-        // Shards beyond 64 share a bit; whoever has no keys is passed over.
+        // With more than 64 shards, several share a bit. Shards without keys are skipped.
         for shard in 0..<shards.count where used & (1 &<< UInt64(truncatingIfNeeded: shard)) != 0 {
             var index = heads[shard]
             guard index >= 0 else { continue }

@@ -99,7 +99,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             } else if let reason = requests.reason(of: request), case .refill = reason,
                 old.epochs[slice] != topology.epochs[slice]
             {
-                // The new primary does not know that they wait.
+                // The new primary does not know that these requests are waiting.
                 requests.waits.wake(reason)
             }
         }
@@ -220,7 +220,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return requests.wait(id, request, for: .fetch(leader: leader), until: until)
         }
         counters.forwarded += 1
-        // A new number for every attempt: a late answer to an earlier one finds nothing.
+        // Each attempt gets a new id, so that a late response to an earlier one is ignored.
         forwarder.send(request, as: requests.renumber(id), to: peer, routes, &turn)
     }
 
@@ -270,7 +270,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func complete(_ id: UInt64, _ reply: Reply, _ delegate: inout Delegate, _ now: Now) {
         if reply.head.status == .refillEnded { return requests.waits.wake(.refill(hash: reply.head.number)) }
         guard let request = requests[id] else { return }
-        // The item of a read lives on at another primary.
+        // A read can be retried, because the next primary has the item.
         if reply.head.status == .unknown, !request.pointee.isCarriedOutOnce {
             return repeatLost(id, request, now.instant)
         }
@@ -451,7 +451,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Reads at the replicas
 
-    /// Has the replicas asked too, if it is a plain read. Returns whether they are.
+    /// Starts a second attempt at the replicas, if it is a plain read. Returns whether the replicas are being tried.
     @discardableResult
     private mutating func beginFailover(_ id: UInt64, _ request: Pending, _ now: Instant) -> Bool {
         guard request.pointee.isPlainRead, routes.hasFailoverReads, configuration.rules.readsFailOver else {

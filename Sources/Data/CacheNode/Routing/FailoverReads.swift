@@ -8,7 +8,7 @@ import PeerProtocol
 struct FailoverReads {
     private struct Attempt {
         let slice: Int
-        /// Whom to ask, or who was asked; nil if a replica is still to be chosen.
+        /// The replica of the current step; nil if one is still to be chosen.
         var peer: PeerNumber?
         var check = ReplicaCheck()
         var isSent = false
@@ -57,7 +57,7 @@ struct FailoverReads {
         attempts[Self.id(for: request, serial: serial)]?.restartCount ?? 0
     }
 
-    /// Whom to ask now, which may be this node, and with what; nil if the attempt has to start again.
+    /// The next replica to query, which may be this node, and the check to send; nil if the attempt must restart.
     mutating func nextStep(
         _ id: UInt64,
         _ routes: borrowing RouteTable,

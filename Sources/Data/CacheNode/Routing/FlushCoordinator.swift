@@ -2,17 +2,17 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-// A flush_all on its way through all slices.
+// Carries out a flush_all across all slices.
 //
-// Each slice is flushed by its primary, since only that one orders it among the slice's writes. One request a slice would
-// be 16,384 of them; so each primary is asked once for all that it has, and says which of them it flushed. What is left,
-// since a slice moves or its primary is gone, is asked for again until the request's time is over.
+// Each slice is flushed by its primary, which alone can order the flush among the slice's writes. To avoid 16,384
+// requests, each primary gets one for all its slices, and reports which it flushed. Slices that remain, because they
+// are moving or their primary has failed, are retried until the request times out.
 //
 //     missing ──▶ under way, here or at another node ──▶ flushed
 //        ▲                        │ lost, refused
 //        └────────────────────────┘
 //
-// A flush of everything only notes a version. One of a tenant's items has to look at each item, so it goes in steps.
+// A full flush only records a version. A tenant's flush has to visit every item, so it runs incrementally.
 
 /// One flush, asked for by a client, or by another node for the slices that this one serves.
 private struct Flush<Tag> {
@@ -24,29 +24,29 @@ private struct Flush<Tag> {
     enum Progress: UInt8 {
         case missing
         case here
-        /// Another node was asked, or is the one that asks and does the rest.
+        /// Requested from another node or, if another node coordinates the flush, left to that node.
         case elsewhere
         case flushed
     }
 
-    /// What another node was asked for.
+    /// A request to another primary.
     struct Inquiry {
         var id: UInt64
         var peer: PeerNumber
         var slices: [Int]
     }
 
-    /// Behind `RequestFrame.flushBit` stand the flush's own number, and in so many bits the slice or the inquiry.
+    /// An id consists of `RequestFrame.flushBit`, the flush's number, and this many bits for the slice or inquiry.
     static var partBits: UInt64 { Slice.bits }
 
-    /// How many items the flush of a tenant looks at in a turn; each takes some 50 ns, for which all clients of the worker wait.
+    /// The items that a tenant's flush visits per event-loop iteration. Each blocks the worker for about 50 ns.
     static var itemsPerTurnMax: Int { 4096 }
 
     let number: UInt64
     let requester: Requester
-    /// Whose items go; 0 are nobody's, nil is everything.
+    /// The tenant to flush; 0 for items without a tenant, nil for all items.
     let tenant: UInt32?
-    /// As the client gave it, made absolute, or the slices would be flushed at different moments.
+    /// The client's time, made absolute so that all slices are flushed at the same moment.
     let exptime: Int64
     var deadline: Instant
     var slices: [Progress]
@@ -54,10 +54,10 @@ private struct Flush<Tag> {
     var missingCount: Int
     var hereCount = 0
     var inquiries: [Inquiry] = []
-    /// What another node has asked for and is not looked at yet, the first one last.
+    /// The slices that another node has requested and that are not processed yet, in reverse order.
     var queue: [SliceEpoch] = []
 
-    /// Its requests' numbers, but for the slice or the inquiry.
+    /// The bits that the ids of all its requests share.
     var mark: UInt64 { RequestFrame.flushBit | number << Self.partBits }
 
     var isSettled: Bool { missingCount == 0 && hereCount == 0 && inquiries.isEmpty && queue.isEmpty }
@@ -70,7 +70,7 @@ private struct Flush<Tag> {
         slices[slice] = progress
     }
 
-    /// Flushes what this node serves, as much as a turn has time for; whether some is left for the next.
+    /// Flushes this node's slices within one iteration's budget. Returns whether work remains for the next.
     mutating func run(
         _ shards: LocalShards?,
         _ routes: borrowing RouteTable,
@@ -96,8 +96,8 @@ private struct Flush<Tag> {
         return false
     }
 
-    /// Flushes a slice if this node is its primary, and in no later epoch than `epoch`: sent before the slice changed its
-    /// primary, the flush would undo what came after it. Returns how many items it looked at.
+    /// Flushes a slice if this node is its primary in `epoch` or an earlier one. A flush that was sent before the
+    /// primary changed would remove later writes. Returns the number of items visited.
     private mutating func run(
         _ slice: Int,
         epoch: UInt32 = .max,
@@ -120,7 +120,7 @@ private struct Flush<Tag> {
         return looked
     }
 
-    /// Takes what a node was asked for back, but for what it has flushed.
+    /// Ends an inquiry, and marks the slices that it has not flushed as `missing` again.
     mutating func end(_ index: Int) {
         for slice in inquiries.remove(at: index).slices where slices[slice] == .elsewhere {
             change(slice, to: .missing)
@@ -135,7 +135,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
 
     /// How many flushes a worker has under way, at most; others wait. Each takes 16 KiB.
     static var flushesMax: Int { 64 }
-    /// How long what is missing waits for its next try.
+    /// The delay before `missing` slices are retried.
     private static var retryMilliseconds: UInt64 { 5 }
 
     private let worker: UInt16
@@ -167,7 +167,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     /// Begins a client's flush of all slices; there must be room.
     ///
     /// - Parameters:
-    ///   - tenant: whose items go; 0 are those without a tenant, nil is everything.
+    ///   - tenant: the tenant to flush; 0 for items without a tenant, nil for all items.
     ///   - exptime: 0 for now, or absolute Unix seconds.
     mutating func begin(
         _ tag: Tag,
@@ -182,7 +182,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         advance(routes, &turn, finish: finish)
     }
 
-    /// Flushes the slices that another node takes this one to serve.
+    /// Serves another node's request to flush the slices of which it believes this node to be the primary.
     mutating func serve(
         _ frame: RequestFrame,
         link: UInt32,
@@ -206,7 +206,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         advance(routes, &turn, finish: finish)
     }
 
-    /// A flush of which so many slices, all or none, are this node's to see to.
+    /// Creates a flush. `missing` is the number of slices that this node coordinates: all or none.
     private mutating func newFlush(
         _ requester: Flush<Tag>.Requester,
         exptime: Int64,
@@ -226,7 +226,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         )
     }
 
-    /// Tries what is missing, and answers what is settled or has taken too long.
+    /// Retries the missing slices, and replies to flushes that are complete or have timed out.
     mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
         nextDeadline = .distantFuture
         var index = 0
@@ -254,7 +254,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         }
     }
 
-    /// Asks every other primary once for all that it has.
+    /// Sends each other primary one request for all of its missing slices.
     private mutating func ask(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn) {
         guard flushes[index].missingCount > 0 else { return }
         let topology = routes.topology
@@ -288,7 +288,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         }
     }
 
-    /// The replicas of a slice have a flush, or nobody knows.
+    /// Completes the local flush of one slice. It is either replicated, or its outcome is unknown.
     mutating func complete(_ id: UInt64, _ status: ReplyStatus, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: id) else { return }
         let slice = Int(truncatingIfNeeded: id) & (Slice.count - 1)
@@ -303,7 +303,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         settle(index, &turn, finish)
     }
 
-    /// Another node says what it has flushed.
+    /// Handles a response that lists the slices which another node has flushed.
     mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: response.id),
             let inquiry = flushes[index].inquiries.firstIndex(where: { $0.id == response.id && $0.peer == peer })
@@ -321,7 +321,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         settle(index, &turn, finish)
     }
 
-    /// Slices that have another primary now than the one that was asked are asked for again: that one is gone, or sleeps.
+    /// Retries the slices whose primary has changed since the request, because the old one may be down or paused.
     mutating func reassign(by topology: Topology, context: Context) {
         for index in flushes.indices {
             for inquiry in flushes[index].inquiries.indices {
@@ -337,7 +337,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         }
     }
 
-    /// What was asked of a node whose connection broke is asked for again.
+    /// Retries the slices that were requested from a node whose connection broke.
     mutating func disconnected(from peer: PeerNumber, context: Context) {
         for index in flushes.indices {
             while let inquiry = flushes[index].inquiries.firstIndex(where: { $0.peer == peer }) {

@@ -7,15 +7,15 @@ import PeerProtocol
 struct Forwarder<Tag>: ~Copyable {
     typealias Pending = UnsafeMutablePointer<PendingRequest<Tag>>
 
-    /// How long no replica is to answer after one was silent: until the connection with it works again, or its end is
-    /// noticed.
+    /// How long replicas are not used for replies after one was silent: long enough for its connection to recover, or
+    /// for its failure to be detected.
     private static var silenceMilliseconds: UInt64 { 5000 }
 
     private let inPlace = InPlace()
     private let worker: UInt16
     private let endsByTimeout: Bool
     private var clocks = PrimaryClocks()
-    /// The last request id of a request; other workers and nodes begin elsewhere.
+    /// The last request id assigned. Other workers and nodes start from different values.
     private var lastRequestID: UInt64 = 0
     /// What the last `drawWriter` was derived from; 0 while this node has no generation.
     private var lastWriter: UInt64 = 0

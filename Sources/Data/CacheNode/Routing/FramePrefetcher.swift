@@ -4,7 +4,7 @@ import PeerProtocol
 
 /// Overlaps the cache misses of the frames that have come from another node.
 struct FramePrefetcher<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
-    /// What a response or an acknowledgement is about. Hundreds of other requests have passed the processor's caches since.
+    /// The state that a response or acknowledgement refers to. Hundreds of requests have displaced it from CPU caches.
     private enum Answered {
         case request(OpenRequests<Delegate>.Pending)
         case slice(Int)
@@ -19,10 +19,10 @@ struct FramePrefetcher<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         prefetcher = BatchPrefetcher(shards)
     }
 
-    /// Looks at frames of another node as they came, as many as a batch has, and asks for the memory that they will need. What is
-    /// malformed or cut short is left to whoever takes them.
+    /// Prefetches the memory that up to one batch of another node's frames will need. Malformed or truncated frames are
+    /// left for the code that processes them.
     ///
-    /// - Returns: how many bytes that was; once they are taken, the rest is worth another call.
+    /// - Returns: the number of bytes examined. Call it again once those are consumed.
     mutating func expect(
         _ frames: UnsafeRawBufferPointer,
         _ requests: borrowing OpenRequests<Delegate>,
@@ -55,7 +55,7 @@ struct FramePrefetcher<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         expected.take(body)
     }
 
-    /// Asks for what a frame answers; nil for other frames.
+    /// Prefetches the state that a response or acknowledgement refers to; nil for other frames.
     @inline(__always)
     private func expectAnswer(
         _ kind: Frame.Kind,
@@ -71,7 +71,7 @@ struct FramePrefetcher<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return .slice(slice)
     }
 
-    /// Asks for what that points to; best some time after `expectAnswer`.
+    /// Prefetches what that state points to. Best called some time after `expectAnswer`.
     @inline(__always)
     private func prefetchParts(of answered: Answered) {
         switch answered {

@@ -57,7 +57,7 @@ package struct KeptDelete: Hashable, Sendable {
 
 /// The shell's lock around `KeptDeletes`. No other is taken under it.
 package protocol KeptDeletesLock: AnyObject, Sendable {
-    /// What the last `unlock` has said. It is read without the lock, once for each batch of requests.
+    /// The value passed to the last `unlock`. It is read without the lock, once for each batch of requests.
     var isListEmpty: Bool { get }
     func lock()
     func unlock(isListEmpty: Bool)

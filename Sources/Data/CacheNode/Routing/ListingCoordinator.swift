@@ -76,7 +76,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
         advance(routes, &turn, finish: finish)
     }
 
-    /// Sends the requests that are due, and gives up those that have taken too long.
+    /// Sends the requests that are due, and fails those that have timed out.
     mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
         let now = turn.now.instant
         for index in fetches.indices.reversed() where fetches[index].retryAt <= now {

@@ -37,8 +37,8 @@ struct LocalShards {
         withShard(of: Slice.index(of: hash)) { $0.valueBytes(hash: hash, key: key, now: now) }
     }
 
-    /// What the store holds, for one tenant or, where that is 0, for everybody. Of a tenant's items only number and size are
-    /// counted apart.
+    /// The store's statistics for one tenant, or the totals if `tenant` is 0. Only the number and size of items are
+    /// counted per tenant.
     func statistics(tenant: UInt32) -> StoreStatistics {
         let table = table.takeUnretainedValue()
         var statistics = table.storeStatistics()

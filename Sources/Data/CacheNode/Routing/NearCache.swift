@@ -10,7 +10,7 @@ import PeerProtocol
 // Of the reads of one key that are under way, only the first, the *leader*, may bring a large value. The others wait for
 // it, and then send requests of their own: the leader's may be older than they are.
 
-/// A pending read's part.
+/// The near cache's state in a pending read.
 struct NearRead {
     /// How often it has been told `changed`, has waited or has lost its entry.
     fileprivate var detourCount: UInt8 = 0

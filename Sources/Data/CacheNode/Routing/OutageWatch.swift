@@ -11,7 +11,7 @@ import PeerProtocol
 struct OutageWatch {
     private struct Suspect {
         let peer: PeerNumber
-        /// For how long it has been, without the pauses of this process.
+        /// How long it has been suspect, excluding pauses of this process.
         var milliseconds: UInt64 = 0
         var hasFailed = false
         /// When the next probe is due. A response brings it forward.

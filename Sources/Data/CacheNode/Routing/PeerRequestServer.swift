@@ -125,7 +125,7 @@ struct PeerRequestServer {
             return .refused
         }
         if frame.verb == .get, !frame.cacheAside.isAfterWait {
-            // Most of what nodes ask each other.
+            // The fast path: most requests between nodes are reads.
             let read = KeyRead(frame, hash: hash, slice: slice)
             switch shard.pointee.lookUp(read, as: .settledPrimary, mayUsePermit: false, &turn, use: { item, _ in item })
             {
@@ -343,7 +343,7 @@ struct PeerRequestServer {
         refuse(id, link, named: known == routes.own ? .none : known, epoch: routes.epoch(of: slice), routes, &turn)
     }
 
-    /// Tells another node whom to ask, and in which epoch: this node itself, where the request is of an earlier one.
+    /// Responds with the primary and its epoch. That is this node itself if the request has an earlier epoch.
     private func refuse(
         _ id: UInt64,
         _ link: UInt32,

@@ -1,14 +1,14 @@
 import ClusterCore
 
-/// A set of members that is asked for every request that leaves the node.
+/// A set of members that is queried for every forwarded request.
 ///
-/// A hash table costs a dozen nanoseconds a question. Most requests go to a few members, so the answer is mostly in a
-/// small table of members that are known to be in the set.
+/// A hash table lookup costs about 12 ns. Most requests go to a few members, so a small direct-mapped cache of known
+/// members serves most queries.
 struct PeerSet: ~Copyable {
     private static let recentCount = 512
 
     private var all: Set<PeerNumber> = []
-    /// By the low bits of a member's number, one that is in the set; `none` where nobody is known to be.
+    /// Members known to be in the set, indexed by the low bits of their number; `none` in unused entries.
     private let recent: UnsafeMutablePointer<PeerNumber>
 
     init() {

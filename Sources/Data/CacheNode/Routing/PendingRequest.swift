@@ -1,13 +1,13 @@
 import ClusterCore
 import PeerProtocol
 
-/// Where a request is that was not answered at once.
+/// The state of a request that was not answered immediately.
 enum RequestState {
     /// It took effect here and waits for replicas; the shard answers.
     case executing
     /// It is being answered from a disk record, under this node's lease and no read permit.
     case readFromDisk
-    /// Another node was asked.
+    /// It was sent to another node.
     case forwarded(to: PeerNumber)
     /// It is about to be attempted.
     case ready
@@ -48,11 +48,11 @@ struct PendingRequest<Tag> {
     private(set) var transferBytes: Int
     /// The primary whose window it occupies.
     private(set) var window: PeerNumber?
-    /// Some primary may have carried it out, whose answer is lost.
+    /// Whether a primary may have executed it, but the response was lost.
     private(set) var mayBeDone = false
     /// Whether a replica may answer it in the primary's place.
     private(set) var isAnswerable = false
-    /// The epoch in which a primary said that it serves the slice, where this node's topology does not know it yet.
+    /// The slice's epoch as reported by its primary, if this node's topology does not have it yet.
     private var epoch: UInt32 = 0
     private(set) var state = RequestState.ready
     /// The serial of its attempt in `FailoverReads`; 0 if it has none.
@@ -91,7 +91,7 @@ struct PendingRequest<Tag> {
         self.deadline = deadline
     }
 
-    /// The request as a frame, in the table's memory: good until another request is inserted after this one has left.
+    /// The encoded request, in the table's memory. It is valid until the first insertion after this request's removal.
     @inline(__always)
     var frame: UnsafeRawBufferPointer { UnsafeRawBufferPointer(bytes) }
 
@@ -147,12 +147,12 @@ struct PendingRequest<Tag> {
     @inline(__always)
     var key: UnsafeRawBufferPointer { RequestFrame.key(inFrame: frame) }
 
-    /// Whether the asked node has been silent for so long that another primary is believed instead.
+    /// Whether the response is so late that the request is rerouted if the slice has a new primary.
     func isOverdue(_ now: Instant) -> Bool {
         now.milliseconds(since: sentAt) >= 100
     }
 
-    /// Whether the replica that may have been to answer has been silent for so long that the primary is asked.
+    /// Whether a response that a replica may have had to send is so late that the request is retried at the primary.
     func isUnanswered(_ now: Instant) -> Bool {
         isAnswerable && now.milliseconds(since: sentAt) >= 250
     }
@@ -312,7 +312,7 @@ struct PendingRequest<Tag> {
         return attempts == 1
     }
 
-    /// Takes the epoch that the primary has named; false if it is no news.
+    /// Adopts the epoch that the primary has reported. Returns false if it is not new.
     mutating func learn(epoch number: UInt64) -> Bool {
         guard number > UInt64(epoch), let later = UInt32(exactly: number) else { return false }
         epoch = later

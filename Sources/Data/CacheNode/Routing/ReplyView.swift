@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// An answer whose bytes lie elsewhere.
+/// A reply that borrows its bytes.
 struct ReplyView {
     var head: ReplyHead
     var value: ItemValue

@@ -1,14 +1,14 @@
 import ClusterCore
 import PeerProtocol
 
-/// Requests by number. A number names a row and how often the row has been used, so that a late answer finds nothing.
+/// Pending requests by id. An id consists of a row and the row's use count, so a late response matches no request.
 ///
-/// Rows and their frames are used again and again: in its steady state the table allocates nothing. A request stays where it is:
-/// it is long, and to copy it at each look would cost more than the look. Tags must be trivial: rows are overwritten.
+/// Rows and their frame buffers are reused, so the table allocates nothing in its steady state. Requests are accessed
+/// in place, because they are large and costly to copy. Tags must be trivial types, because rows are overwritten.
 struct RequestTable<Tag>: ~Copyable {
     /// Room for a frame that a row keeps between two requests, in bytes.
     static var frameBytesKept: Int { 1024 }
-    /// How often a row is used before it counts from 1 again: the highest bit of a number is for flushes.
+    /// A row's use count wraps to 1 after this, because the highest bit of an id marks flushes.
     static var usesMax: UInt32 { .max >> 1 }
 
     private struct Row: ~Copyable {
@@ -29,7 +29,7 @@ struct RequestTable<Tag>: ~Copyable {
     private let firstUse: UInt32
     private(set) var count = 0
 
-    /// - Parameter firstUse: what the first use of a row counts as, 1 at least.
+    /// - Parameter firstUse: the initial use count of each row; at least 1.
     init(firstUse: UInt32 = 1) {
         self.firstUse = firstUse
         rows = .allocate(capacity: rowCapacity)
@@ -43,13 +43,13 @@ struct RequestTable<Tag>: ~Copyable {
 
     var isEmpty: Bool { count == 0 }
 
-    /// The number that `insert` gives next.
+    /// The id that the next `insert` assigns.
     var nextIdentifier: UInt64 {
         guard let row = free.last else { return identifier(rowCount, firstUse) }
         return identifier(row, rows[row].use)
     }
 
-    /// The numbers in use, in the order of their rows.
+    /// The ids in use, in the order of their rows.
     var identifiers: [UInt64] {
         var all: [UInt64] = []
         all.reserveCapacity(count)
@@ -110,7 +110,7 @@ struct RequestTable<Tag>: ~Copyable {
         if !row.pointee.isUsed { row.pointee.frame.removeAll(shrinkingTo: Self.frameBytesKept) }
     }
 
-    /// Gives a request another number; the old one names nothing any more.
+    /// Gives a request a new id, and invalidates the old one.
     mutating func renumber(_ id: UInt64) -> UInt64 {
         guard let row = row(of: id) else { preconditionFailure("request \(id) is not in the table") }
         rows[row].endUse()
@@ -122,10 +122,10 @@ struct RequestTable<Tag>: ~Copyable {
 
     private static func use(after use: UInt32) -> UInt32 { use < usesMax ? use + 1 : 1 }
 
-    /// The request with that number, where it stays until it is removed.
+    /// The request with that id. Its address is stable until it is removed.
     subscript(id: UInt64) -> UnsafeMutablePointer<PendingRequest<Tag>>? { row(of: id).map { rows[$0].request } }
 
-    /// The present number of the request in a row.
+    /// The current id of the request in a row.
     func identifier(ofRow row: Int) -> UInt64? {
         row < rowCount && rows[row].isUsed ? identifier(row, rows[row].use) : nil
     }

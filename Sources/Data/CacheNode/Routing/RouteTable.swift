@@ -4,7 +4,7 @@ import PeerProtocol
 
 /// Where each slice is served, and which members a worker is connected to: the topology, laid out for a look-up per request.
 struct RouteTable: ~Copyable {
-    /// What this node is for a slice.
+    /// This node's role in a slice.
     enum SliceRole: UInt8 {
         /// Every request is forwarded.
         case none
@@ -23,7 +23,7 @@ struct RouteTable: ~Copyable {
     private let inPlace = InPlace()
     private(set) var topology: Topology
     private(set) var own: PeerNumber
-    /// The topology's.
+    /// A copy of `Topology.isCutOff`.
     private var isCutOff = false
     /// See `OutageWatch`.
     var failed: [PeerNumber] = []
@@ -32,11 +32,11 @@ struct RouteTable: ~Copyable {
     /// Where reads are served. Nil on a node without a store, which has no role in any slice. A gateway owns none.
     private let reads: ReadPlace?
     private let roles: UnsafeMutablePointer<SliceRole>
-    /// Where a request that is sent on goes, for each slice.
+    /// For each slice, where requests are forwarded.
     private let routes: UnsafeMutablePointer<Route>
     /// Members to which this worker has a connection that works.
     private var connected = PeerSet()
-    /// Whether these are all that the topology names: then replicas may answer in a primary's place, whichever they are.
+    /// Whether it is connected to every member of the topology, so that any replica can reply on a primary's behalf.
     private(set) var areAllConnected = false
 
     /// Whether any topology so far has named this node as a primary.

@@ -5,15 +5,15 @@ import PeerProtocol
 ///
 /// Flat and trivial: a batch is an array in raw memory that is written over and over.
 struct RoutedRequest<Details> {
-    /// How many keys are in a batch, at most. More hides more of the memory's latency and pushes more out of the
-    /// nearest cache; beyond a few dozen the processor has no more lines under way.
+    /// The most keys in a batch. More keys hide more memory latency but displace more of the L1 cache, and a CPU has
+    /// only a few dozen cache misses in flight.
     static var countMax: Int { 48 }
 
     /// The request as the shard takes it; key and value lie in the bytes that were received.
     var frame: RequestFrame
     let hash: UInt64
     let slice: Int32
-    /// The shard that is to answer here; -1 where another node is to. Set by `Router.prepare`.
+    /// The local shard that executes it; -1 if it is forwarded. Set by `Router.prepare`.
     var shard: Int32 = -1
     /// The next key of the batch in the same shard; -1 at the end. Only `BatchPrefetcher` uses it.
     var next: Int32 = -1

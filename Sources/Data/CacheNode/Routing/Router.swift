@@ -32,7 +32,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// - Parameters:
     ///   - table: nil on a node without a store.
-    ///   - keptDeletes: those of all workers; nil gives a worker that is alone a list of its own.
+    ///   - keptDeletes: the list that all workers share; nil creates a private one, for a single worker.
     ///   - firstUse: see `RequestTable`.
     init(
         worker: UInt16,
@@ -100,7 +100,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Topology and connections
 
-    /// A new topology: whoever waits for a node that is no longer the primary is sent on.
+    /// Applies a new topology, and reroutes the requests that wait for a node that is no longer their primary.
     mutating func adopt(_ topology: Topology, _ delegate: inout Delegate, _ turn: inout Turn) {
         coordinator.adopt(topology, turn.now.instant)
         runWoken(&delegate, &turn)
@@ -112,7 +112,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         runWoken(&delegate, &turn)
     }
 
-    /// The connection to a member broke: what was on it has an unknown fate.
+    /// The connection to a member broke, so the outcome of the requests in flight on it is unknown.
     mutating func disconnected(from peer: PeerNumber, _ turn: inout Turn) {
         coordinator.disconnected(from: peer, turn.now.instant)
         sweeps.disconnected(from: peer, turn.context)
@@ -302,7 +302,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         coordinator.follow(execution, id, request, hash: entry.pointee.hash, &delegate, &turn)
     }
 
-    /// Sends a request that another node is to answer on its way to that one.
+    /// Forwards a request to the node that serves it.
     private mutating func sendAway(
         _ entry: Submitted,
         to peer: PeerNumber,
@@ -314,11 +314,11 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         coordinator.forward(id, request, to: peer, &delegate, &turn)
     }
 
-    /// What a prepared read would find on this node, without a trace. Nil if another node has to tell.
+    /// What a prepared read would find on this node, without counting an access. Nil if only another node knows.
     func peek(_ entry: Submitted, _ now: Now) -> (isHit: Bool, valueBytes: Int)? {
         guard entry.pointee.shard >= 0, let shards else { return nil }
         let bytes = shards.valueBytes(entry.pointee.hash, entry.pointee.frame.key, now)
-        // What a replica lacks is asked of the primary.
+        // A miss at a replica is not final: the read goes to the primary.
         guard bytes != nil || coordinator.routes.role(in: Int(entry.pointee.slice)) == .primary else { return nil }
         return (bytes != nil, bytes ?? 0)
     }
@@ -447,7 +447,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Answers
 
-    /// A write that waited for its replicas is through, or lost.
+    /// Completes a write that waited for its replicas. It is either replicated, or its outcome is unknown.
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
         let origin = completion.origin
         if origin.link == 0, Sweeps.isSweep(origin.id) {

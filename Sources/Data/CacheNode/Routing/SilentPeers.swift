@@ -21,7 +21,7 @@ struct SilentPeers {
         if !silent.isEmpty { forget(peer) }
     }
 
-    /// Its connection has ended, and with it what it owed.
+    /// Its connection has closed, so no responses are outstanding any more.
     mutating func forget(_ peer: PeerNumber) { silent.removeAll { $0 == peer } }
 
     /// Returns whether a member that has owed a response since `sentAt` is silent, and remembers that.
@@ -32,7 +32,7 @@ struct SilentPeers {
         return true
     }
 
-    /// Returns whether such a member is silent, and the control plane is to hear of it now.
+    /// Returns whether such a member is silent and should be reported to the control plane now.
     mutating func takeReport(of peer: PeerNumber, sentAt: Instant, now: Instant) -> Bool {
         guard nextReport <= now, isSilent(peer, sentAt: sentAt, now: now) else { return false }
         nextReport = now.advanced(byMilliseconds: Self.reportMilliseconds)

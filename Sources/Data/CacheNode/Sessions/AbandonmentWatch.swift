@@ -15,7 +15,7 @@ package protocol ClosureProbe: AnyObject {
 /// saw that socket empty. For a suspect session that moment stays, because the client's kernel may have held input back while
 /// the socket was full.
 package struct AbandonmentWatch {
-    /// A session's part.
+    /// The state that is kept for each session.
     struct Record {
         fileprivate var suspectUntil = Instant(nanoseconds: 0)
         /// When its input was last taken, or one of its requests ended, while no earlier reply was owed.
@@ -49,7 +49,7 @@ package struct AbandonmentWatch {
         @inline(__always)
         mutating func noteOnlyRequest(now: Instant) { (waitsSince, progressAt, activeAt) = (now, now, now) }
 
-        /// Output has left.
+        /// Output has been sent.
         @inline(__always)
         mutating func noteOutput() {
             if activeAt.milliseconds(since: waitsSince) >= AbandonedWrite.overdueMilliseconds {

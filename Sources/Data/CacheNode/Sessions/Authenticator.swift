@@ -4,15 +4,15 @@ import MemcacheProtocol
 
 // Client authentication.
 //
-// Without a users file everybody may do everything, and none of this costs anything. With one, a client begins as the file's
-// `default`, or as nobody, and becomes somebody by a certificate or a password:
+// Without a users file, all clients have all rights, and none of this costs anything. With one, a client starts as the
+// user `default` or unauthenticated, and authenticates with a certificate or a password:
 //
 //     needed ───── login ─────▶ checking ── right ──▶ done
 //       ▲                          │                   │  binary clients may log in at any time
 //       └───────── wrong ──────────┘◀── login ─────────┘
 //     offered: `default`, whose first line may be a login; then done
 //
-// Passwords are compared elsewhere, since that takes long: the shell takes `jobs`, and says what became of them.
+// Password checks are slow, so they run elsewhere: the shell takes `jobs` and reports their results.
 
 /// How far a client has come with its login.
 enum LoginState: UInt8 {
@@ -22,7 +22,7 @@ enum LoginState: UInt8 {
     case checking
 }
 
-/// What the shell does for a client while that waits.
+/// Work that the shell does in the background while a client waits.
 package enum BackgroundJob: Sendable {
     case logIn(LoginAttempt)
     /// Reads certificates again.
@@ -31,10 +31,10 @@ package enum BackgroundJob: Sendable {
 
 /// Logs a worker's clients in, and keeps the background jobs that they wait for.
 struct Authenticator: ~Copyable {
-    /// What became of the input of a client that is not let in yet.
+    /// The result of processing an unauthenticated client's input.
     enum LoginStep {
         case needMore
-        /// So many bytes are done with.
+        /// This many bytes were consumed.
         case consumed(Int)
         /// A request that is allowed before a login, to be run by the caller.
         case request(Request, consumed: Int)
@@ -55,7 +55,7 @@ struct Authenticator: ~Copyable {
     private let worker: UInt16
     /// Whether clients may connect by TLS.
     private let hasCertificates: Bool
-    /// Who may use the cache; nil: everybody.
+    /// The users that may log in; nil if clients need no login.
     private(set) var users: Users?
     private var jobs: [BackgroundJob] = []
     private var openJobs: [UInt64: OpenJob] = [:]
@@ -67,7 +67,7 @@ struct Authenticator: ~Copyable {
         self.hasCertificates = hasCertificates
     }
 
-    /// A client has come.
+    /// Opens the session of a new client connection.
     func open(_ session: ClientSession, _ responder: inout Responder) {
         guard let users else { return }
         if let fallback = users.fallback {
@@ -78,23 +78,23 @@ struct Authenticator: ~Copyable {
         }
     }
 
-    /// A client has shown a valid certificate of that name. It is let in as the user of the same name, if there is one.
+    /// Opens a session with a verified client certificate. It is logged in as the user of that name, if there is one.
     func open(_ session: ClientSession, certificate name: String, _ responder: inout Responder) {
         guard let user = users?[name], name != Users.defaultName else { return }
         enter(session, as: Credential(user: user, password: nil), &responder)
     }
 
-    /// Somebody whom the admin port has let in acts on a tenant's keys, or on nobody's.
+    /// Opens a session that the admin port has authorized, for a tenant's keys or, with nil, for keys without a tenant.
     func open(_ session: ClientSession, administrating tenant: String?, _ responder: inout Responder) {
         let credential = Credential(user: User(name: "", tenant: tenant, rights: .all), password: nil)
         enter(session, as: credential, isRevocable: false, &responder)
         session.storage.pointee.state.isAdministrator = true
     }
 
-    /// Follows a new users file.
+    /// Applies a new users file.
     mutating func adopt(_ users: Users) { self.users = users }
 
-    /// Whether a client may stay by the users file as it is now; who has not logged in begins anew.
+    /// Whether the current users file still admits the client. A session that still needs a login is opened again.
     func mayStay(_ session: ClientSession, _ responder: inout Responder) -> Bool {
         guard let users else { return true }
         if let credential = session.storage.pointee.state.credential { return users.admits(credential) }
@@ -116,17 +116,17 @@ struct Authenticator: ~Copyable {
 
     var hasJobs: Bool { !jobs.isEmpty }
 
-    /// Whose job it is.
+    /// The session that waits for a background job.
     func session(of job: UInt64) -> ClientSession? { openJobs[job]?.session }
 
-    /// What the shell is to do; it answers with `finishLogin` or `finishRefresh`.
+    /// Takes the background jobs for the shell, which reports their results with `finishLogin` or `finishRefresh`.
     mutating func takeJobs() -> [BackgroundJob] {
         if jobs.isEmpty { return [] }
         defer { jobs = [] }
         return jobs
     }
 
-    /// A client waits until its job is done, and so does all that it sent behind.
+    /// Starts a background job. The client's later requests wait until it is done.
     private mutating func begin(
         _ session: ClientSession,
         _ style: ReplyStyle,
@@ -158,7 +158,7 @@ struct Authenticator: ~Copyable {
         scheduler.resume(session)
     }
 
-    /// What became of a login: who it is, or nil.
+    /// Delivers the result of a password check: the credential, or nil if the login is refused.
     mutating func finishLogin(_ id: UInt64, _ credential: Credential?, _ responder: inout Responder) {
         // A failed login also ends the session's previous identity.
         guard let credential, let session = openJobs[id]?.session else {
@@ -176,7 +176,7 @@ struct Authenticator: ~Copyable {
         }
     }
 
-    /// What became of new certificates.
+    /// Delivers the result of a certificate reload.
     mutating func finishRefresh(_ id: UInt64, isDone: Bool, _ scheduler: inout SessionScheduler) {
         end(id, .done, &scheduler) { buffer, style in
             if isDone {
@@ -187,7 +187,7 @@ struct Authenticator: ~Copyable {
         }
     }
 
-    /// Has new certificates read.
+    /// Starts a certificate reload.
     mutating func refreshCertificates(_ format: ReplyFormat, _ session: ClientSession) {
         guard hasCertificates, session.tenant == 0 else {
             session.write { format.write(.unknownCommand, to: &$0) }
@@ -211,13 +211,13 @@ struct Authenticator: ~Copyable {
         session.write { ErrorReplies.write(.authenticationFailure, style, to: &$0) }
     }
 
-    // MARK: - By SASL
+    // MARK: - SASL
 
-    /// Answers which mechanisms there are.
+    /// Replies with the supported SASL mechanisms.
     func answerMechanisms(_ format: ReplyFormat, _ session: ClientSession) {
         session.write {
             if users == nil {
-                // That tells clients to go on without.
+                // This makes clients continue without authentication.
                 format.write(.unknownCommand, to: &$0)
             } else {
                 BinaryResponse.text(format.style, "PLAIN", to: &$0)
@@ -245,9 +245,9 @@ struct Authenticator: ~Copyable {
         logIn(login.name, login.password, format.style, session, metrics)
     }
 
-    // MARK: - Before a client is let in
+    // MARK: - Unauthenticated clients
 
-    /// Takes one line or packet of a client that is not let in. `bytes` is not empty.
+    /// Processes one line or packet of an unauthenticated client. `bytes` is not empty.
     mutating func take(
         _ bytes: UnsafeRawBufferPointer,
         _ session: ClientSession,
@@ -257,8 +257,8 @@ struct Authenticator: ~Copyable {
         return takeLine(bytes, session, metrics).map(LoginStep.consumed) ?? .needMore
     }
 
-    /// The first line of a client that is let in as `default`: a login if the value begins with the name of a user. Nil where
-    /// it is something else.
+    /// Processes the first line of a client that is logged in as `default`. It is a login if the value begins with a
+    /// user name. Returns nil for anything else.
     mutating func takeOffer(
         _ bytes: UnsafeRawBufferPointer,
         _ session: ClientSession,
@@ -278,7 +278,7 @@ struct Authenticator: ~Copyable {
         }
     }
 
-    /// One line of a client that is not let in; nil where more must come.
+    /// Processes one line of an unauthenticated client; nil if the input is incomplete.
     private mutating func takeLine(
         _ bytes: UnsafeRawBufferPointer,
         _ session: ClientSession,
@@ -311,7 +311,7 @@ struct Authenticator: ~Copyable {
         }
     }
 
-    /// One packet of a client that is not let in.
+    /// Processes one binary packet of an unauthenticated client.
     private func takePacket(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> LoginStep {
         guard bytes.count >= BinaryHeader.byteCount else { return .needMore }
         let header = BinaryHeader(bytes)

@@ -3,7 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// Says what became of a request in the binary protocol.
+/// Writes replies in the binary protocol.
 enum BinaryReplies {
     /// `reply` is no error. Quiet opcodes leave out their nominal answer, which for a read is a miss.
     static func write(
@@ -24,7 +24,7 @@ enum BinaryReplies {
             if let failure = failure(reply.status, of: format.command) {
                 BinaryResponse.error(style, failure, to: &buffer)
             } else if !format.quiet {
-                // A deleted item has no CAS unique to tell.
+                // A deleted item has no CAS unique.
                 BinaryResponse.done(style, unique: format.command == .delete ? 0 : reply.head.unique, to: &buffer)
             }
         case .increment, .decrement:
@@ -50,7 +50,7 @@ enum BinaryReplies {
         }
     }
 
-    /// What a read answers for an item that is there.
+    /// Writes the reply to a read hit.
     @inline(__always)
     static func hit(
         _ unique: UInt64,

@@ -31,7 +31,7 @@ struct ClientBudget {
         fileprivate var isDue = false
     }
 
-    /// What has become possible.
+    /// An action that the budget now allows.
     enum Grant {
         /// Repeat a deferred read.
         case fetch(UInt64)

@@ -1,7 +1,7 @@
 package import ClusterCore
 import MemcacheProtocol
 
-/// One client's conversation: bytes in, bytes out, so that any transport can carry it.
+/// The protocol state of one client connection. It only consumes and produces bytes, so it works with any transport.
 package final class ClientSession {
     /// What every request reads and writes, in memory of its own: a stored property of a class would be checked for
     /// overlapping accesses each time, at several times the price of the access.
@@ -15,7 +15,7 @@ package final class ClientSession {
         var abandonment = AbandonmentWatch.Record()
         /// Where its requests are counted; nil: among those of clients without a tenant.
         var account: UnsafeMutablePointer<CommandCounters>?
-        /// Until when the output waits for the answers behind it; nil where it does not.
+        /// Until when the output is corked to wait for later replies; nil if it is not corked.
         fileprivate var corkedUntil: Instant?
         var waitsForRequest = false
         fileprivate var isGone = false
@@ -37,18 +37,18 @@ package final class ClientSession {
         }
     }
 
-    /// Answers that wait for another node, at most; beyond it the session stops reading.
+    /// The most replies that may wait for other nodes. At this limit the session stops reading.
     package static let placesMax = 4096
-    /// Bytes of answers that the client has not taken, at most, and the answer with which they pass it; beyond it the
-    /// session takes no more requests. More is memory for each client that does not read; less is more system calls
-    /// for one that reads much.
+    /// The limit on unsent reply bytes, which one reply may exceed. At the limit the session takes no more requests. A
+    /// higher limit costs memory for each client that does not read, and a lower one costs system calls for a client
+    /// that reads a lot.
     package static let outputBytesMax = 256 * 1024
-    /// How long answers that are ready wait for those behind them, at most, and up to how many bytes.
+    /// How long finished replies are corked at most to wait for later ones, and up to how many bytes.
     static let corkMilliseconds: UInt64 = 2
     static let corkBytesMax = 16 * 1024
 
     let storage: UnsafeMutablePointer<Storage>
-    /// The shell's own mark.
+    /// An opaque value by which the shell identifies the session.
     package var token: Int
     /// The connection's number in `stats conns` and in the lines of `watch`.
     package var descriptor: Int32 = 0
@@ -75,7 +75,7 @@ package final class ClientSession {
     package func exportState() -> SessionState? {
         guard isExportable else { return nil }
         var state = storage.pointee.state
-        // It waits for memory or for other sessions' requests, neither of which goes with it.
+        // It waits for memory or for other sessions' requests, and neither wait carries over to the next process.
         if waitsForRequest { state.wantsResume = true }
         return state
     }
@@ -95,19 +95,19 @@ package final class ClientSession {
         set { storage.pointee.refills.address = newValue }
     }
 
-    /// Whether the client speaks TLS: then it is told of others that do.
+    /// Whether the client uses TLS. Discovery then returns the members' TLS endpoints.
     package var isSecured: Bool {
         get { storage.pointee.state.isSecured }
         set { storage.pointee.state.isSecured = newValue }
     }
 
-    /// Input is there that can be taken once output has left, or at the next turn; the shell calls `receive` again.
+    /// Input remains for when the output is sent, or for the next iteration. The shell must call `receive` again.
     package internal(set) var wantsResume: Bool {
         get { storage.pointee.state.wantsResume }
         set { storage.pointee.state.wantsResume = newValue }
     }
 
-    /// Input is there that can be taken once a pending request has ended or memory is free; then `wantsResume` turns true.
+    /// Input remains that waits for a pending request or for memory. `wantsResume` is set when that wait ends.
     package internal(set) var waitsForRequest: Bool {
         get { storage.pointee.waitsForRequest }
         set { storage.pointee.waitsForRequest = newValue }
@@ -128,7 +128,7 @@ package final class ClientSession {
     /// Whether nothing is to be sent and no answer is outstanding: a graceful stop waits for it.
     package var isIdle: Bool { !hasPlaces && storage.pointee.replies.output.isEmpty }
 
-    /// Whether the shell may read more: all that has come is taken, and all that was said has left.
+    /// Whether the shell may read more: no input waits to be processed, and all output has been sent.
     package var mayRead: Bool {
         !storage.pointee.state.wantsResume && !storage.pointee.waitsForRequest && !storage.pointee.state.isClosing
             && storage.pointee.replies.output.isEmpty
@@ -149,7 +149,7 @@ package final class ClientSession {
     /// The memory that is reserved for the large request that is being received; 0 if there is none.
     package var reservedInputBytes: Int { storage.pointee.memory.grantedInputBytes }
 
-    /// Whether the client must say who it is before it gets anything.
+    /// Whether the client must authenticate before it can use the cache.
     package var mustLogIn: Bool { storage.pointee.state.login == .needed }
 
     /// Whether the client has sent `watch`, and only receives from then on.
@@ -173,7 +173,7 @@ package final class ClientSession {
     @inline(__always)
     var isListing: Bool { storage.pointee.state.listing != nil }
 
-    /// Whether nothing of the client's waits or is to be sent, and more input can be taken now.
+    /// Whether the session has no pending requests or unsent output, and can take more input now.
     @inline(__always)
     var isAtRest: Bool {
         let storage = storage
@@ -183,12 +183,12 @@ package final class ClientSession {
             && !storage.pointee.state.isClosing && storage.pointee.state.login == .done
     }
 
-    /// Until when the output is to wait for answers that other nodes owe; nil: it is to be sent now.
+    /// Until when to cork the output while replies from other nodes are outstanding; nil to send it now.
     ///
-    /// What a client asked for at once leaves at once, as a single memcached sends it. Else a multi-get would cost both sides a
-    /// packet and a system call for each node that has a part in it, and its client can do nothing before the end.
+    /// Replies to requests that arrived together are sent together, as by a single memcached. Otherwise a multi-get
+    /// would cost both sides a packet and a system call per node involved, although its client has to wait for the end.
     ///
-    /// - Parameter hasInput: the client has said more, which is not read before the output has left.
+    /// - Parameter hasInput: the client has sent more, which is not read until the output has been sent.
     package func cork(now: Instant, hasInput: Bool) -> Instant? {
         let until = storage.pointee.corkedUntil.take()
         guard hasPlaces, !hasInput, !wantsResume, (1..<Self.corkBytesMax).contains(output.unsentBytes),
@@ -198,14 +198,14 @@ package final class ClientSession {
         return storage.pointee.corkedUntil
     }
 
-    /// Appends an answer behind all others.
+    /// Appends a reply after all others.
     @inline(__always)
     func write(_ body: (inout ByteBuffer) -> Void) { storage.pointee.replies.write(body) }
 
-    /// Takes a place behind all answers for a request that waits; nil for one that is to be silent. `fill` must follow.
+    /// Reserves the next slot of the reply queue for a pending request; nil if it gets no reply. `fill` must follow.
     func reserve(for format: ReplyFormat) -> UInt64? { storage.pointee.reserve(for: format) }
 
-    /// Completes the place of a request that has ended; what is complete at the front becomes output.
+    /// Writes a finished request's reply into its slot. Completed replies at the front of the queue become output.
     @inline(__always)
     func fill(_ place: UInt64?, _ body: (inout ByteBuffer) -> Void) {
         guard let place else {

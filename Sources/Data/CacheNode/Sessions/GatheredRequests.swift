@@ -1,11 +1,11 @@
 import MemcacheProtocol
 
-/// Requests of several clients, one of each, between their parsing and their execution.
+/// Parsed requests of several clients, one from each, that are executed as a batch.
 ///
-/// With one request in flight a client's own batch is one key, and every line of memory would be waited for.
+/// A client with one request in flight would have batches of one key, whose cache misses could not overlap.
 struct GatheredRequests: ~Copyable {
     private let batch = KeyBatch()
-    /// Whose each is.
+    /// The session of each request.
     private let sessions = UnsafeMutablePointer<Unmanaged<ClientSession>>.allocate(capacity: BatchKey.countMax)
     private(set) var count = 0
 
@@ -19,8 +19,8 @@ struct GatheredRequests: ~Copyable {
     @inline(__always)
     func session(at index: Int) -> Unmanaged<ClientSession> { sessions[index] }
 
-    /// Takes what a client sent if that is one whole request about one key, with nothing of the client's before it, and if
-    /// there is room.
+    /// Adds a client's input if it is exactly one complete single-key request, the client has no earlier request
+    /// pending, and the batch has room.
     @inline(__always)
     mutating func add(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> Bool {
         let storage = session.storage

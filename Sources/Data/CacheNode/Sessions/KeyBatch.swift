@@ -49,19 +49,19 @@ struct KeyBatch: ~Copyable {
     struct Filled {
         /// How many keys are in the batch.
         var count: Int
-        /// How many of the client's bytes are done with once the batch is executed.
+        /// How many of the client's bytes are consumed once the batch is executed.
         var consumed: Int
-        /// Where a multi-get goes on that did not fit.
+        /// Where to resume a multi-get that did not fit.
         var remainder: SessionState.Remainder
-        /// What the parser said behind the last request of the batch; nil where the batch is full.
+        /// The parser's result after the batch's last request; nil if the batch is full.
         var step: ParseStep?
     }
 
-    /// The longest key with its prefix, and some.
+    /// Enough for the longest key with its tenant prefix.
     private static let keyRoomBytes = 256
 
     let keys = UnsafeMutablePointer<BatchKey>.allocate(capacity: BatchKey.countMax)
-    /// Room for keys that came encoded, or get a prefix: one for each place of the batch.
+    /// Buffers for keys that are decoded from base64 or get a prefix: one for each entry of the batch.
     private let keyRooms = UnsafeMutableRawPointer.allocate(byteCount: BatchKey.countMax * keyRoomBytes, alignment: 8)
 
     deinit {
@@ -69,7 +69,7 @@ struct KeyBatch: ~Copyable {
         keyRooms.deallocate()
     }
 
-    /// Parses requests about keys into the batch, hashes the keys, and says what stands behind them.
+    /// Parses keyed requests into the batch, hashes their keys, and returns what follows them in the input.
     func fill(_ bytes: UnsafeRawBufferPointer, from start: Int, _ session: ClientSession) -> Filled {
         let storage = session.storage
         let tenant = storage.pointee.state.tenant
@@ -103,8 +103,8 @@ struct KeyBatch: ~Copyable {
         return filled
     }
 
-    /// The key of a request as nodes know it. One that came encoded in base64 is decoded, and one that gets a prefix is copied,
-    /// into a room of its own.
+    /// A request's key in its stored form. A key that is in base64, or needs a tenant prefix, is written to its own
+    /// buffer in `keyRooms`.
     @inline(__always)
     private func storedKey(
         of request: Request,
@@ -139,8 +139,8 @@ struct KeyBatch: ~Copyable {
         return StoredKey.isPlain(key, tenant: tenant) ? key : StoredKey.write(key, tenant: tenant, to: room)
     }
 
-    /// Writes a request about one key into a place of a batch. `bytes` starts with the request, and is `offset` bytes
-    /// behind the start of what the client sent.
+    /// Writes a single-key request into an entry of a batch. `bytes` starts with the request, at `offset` in the
+    /// client's input.
     @inline(__always)
     func enter(
         _ request: Request,
@@ -201,7 +201,7 @@ struct KeyBatch: ~Copyable {
         var format = ReplyFormat(keys.command)
         var key = iterator.next()
         while let current = key {
-            // The key lies in the bytes.
+            // The key points into the input, so its address is not nil.
             let offset = base.baseAddress.map { start &+ (current.baseAddress.unsafelyUnwrapped - $0) } ?? start
             guard filled.count < BatchKey.countMax else {
                 filled.remainder = keys

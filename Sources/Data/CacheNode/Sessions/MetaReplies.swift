@@ -3,8 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// Says what became of a request in the meta commands' words: a code of two letters, then what was asked for, in the
-/// order of the request.
+/// Writes replies to meta commands: a two-letter code, followed by the requested flags in the order of the request.
 enum MetaReplies {
     /// `reply` is no error. What `q` hides is left out: the nominal answer of each command, which for a read is a miss.
     static func write(
@@ -64,8 +63,8 @@ enum MetaReplies {
         }
     }
 
-    /// What most mg ask for, the value and perhaps the client's flags, of an item without meta flags. False, and nothing
-    /// written, where it is more.
+    /// The fast path for the usual mg, which wants the value and perhaps the client flags of an item without meta
+    /// flags. In any other case it writes nothing and returns false.
     @inline(__always)
     static func plainHit(_ item: ItemView, _ style: ReplyStyle, to buffer: inout ByteBuffer) -> Bool {
         let returns = style.returns
@@ -79,7 +78,7 @@ enum MetaReplies {
         return true
     }
 
-    /// What mg answers for an item that is there.
+    /// Writes the reply to an mg hit.
     @inline(__always)
     static func hit(
         _ unique: UInt64,
@@ -119,7 +118,7 @@ enum MetaReplies {
         }
     }
 
-    /// A code with what the other commands tell beside it.
+    /// Writes a code and the requested flags, for the other meta replies.
     private static func answer(
         _ code: MetaCode,
         _ reply: ReplyView,
@@ -144,7 +143,7 @@ enum MetaReplies {
             case .opaque: MetaResponse.opaque(format.opaque, to: &buffer)
             case .key: MetaResponse.key(key, isEncoded: format.options.contains(.encodesKey), to: &buffer)
             case .unique:
-                // Of a failure only stores tell it: 0.
+                // After a failure, only storage commands return a CAS unique, which is 0.
                 if format.command.isStore || reply.status == .number {
                     MetaResponse.unique(reply.head.unique, to: &buffer)
                 }

@@ -3,32 +3,32 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// What is answered to a request: all that is kept of it beside its key while it waits. How that is said is for the
-/// writer of the client's protocol: `TextReplies`, `MetaReplies` or `BinaryReplies`.
+/// What is needed to reply to a request, apart from its key. It is kept while the request waits. `TextReplies`,
+/// `MetaReplies` or `BinaryReplies` writes the reply, depending on the client's protocol.
 struct ReplyFormat {
     var command: Request.Command
     /// See `Request.quiet`.
     var quiet: Bool
-    /// Whether it is the only or the last key of a text request, behind which the answer ends.
+    /// Whether this is the only or last key of a text request, after which the reply ends.
     var isLast = true
     var style: ReplyStyle
     /// How long the value was that the client sent, in bytes.
     var sentBytes: UInt32 = 0
-    /// What was demanded beyond the command.
+    /// The request's options.
     var options = OperationParameters.Options(rawValue: 0)
-    /// What a store was refused for while the old value goes; it is answered whatever becomes of that.
+    /// The error of a refused store whose old value is being removed. It is the reply, however the removal ends.
     var refusal: ErrorReply?
     /// The opaque token of a meta request: in the client's bytes, or in the request table's.
     var opaqueStart: UnsafeRawPointer?
 
-    /// Of a text read.
+    /// The format for a read in the text protocol.
     init(_ command: Request.Command) {
         self.command = command
         quiet = false
         style = ReplyStyle()
     }
 
-    /// Of a request at the front of `bytes`.
+    /// The format for the request at the front of `bytes`.
     @inline(__always)
     init(_ request: Request, in bytes: UnsafeRawBufferPointer) {
         command = request.command
@@ -39,15 +39,15 @@ struct ReplyFormat {
         if style.opaqueLength > 0, let base = bytes.baseAddress { opaqueStart = base + Int(style.opaqueOffset) }
     }
 
-    /// Whether the answer has a place in the session's row. What another protocol than text leaves unsaid is known only
-    /// when the answer is.
+    /// Whether the reply needs a slot in the session's reply queue. In the meta and binary protocols, the result
+    /// decides whether a quiet request gets a reply.
     var isPlaced: Bool { !quiet || style.language != .text }
 
     var opaque: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: opaqueStart, count: Int(style.opaqueLength))
     }
 
-    /// Appends the answer, as far as the client wants to hear it. `stored` is the key as nodes know it.
+    /// Appends the reply, unless the request suppresses it. `stored` is the key in its stored form.
     func write(_ stored: UnsafeRawBufferPointer, _ reply: ReplyView, timedOut: Bool, to buffer: inout ByteBuffer) {
         if let refusal {
             write(refusal, to: &buffer)
@@ -93,7 +93,7 @@ enum ErrorReplies {
 }
 
 extension ReplyView {
-    /// The error that the request ended in; nil where it ended in one of the ways that its command has.
+    /// The error with which the request ended; nil for a normal outcome of its command.
     func error(_ command: Request.Command, timedOut: Bool) -> ErrorReply? {
         switch status {
         case .hit, .miss, .stored, .notStored, .exists, .notFound, .deleted, .touched, .number, .done: nil

@@ -2,12 +2,12 @@ import CacheStore
 import ClusterCore
 import DequeModule
 
-/// A session's answers, which leave in the order of the requests.
+/// A session's replies, which are sent in the order of the requests.
 ///
-/// What can be answered at once is written behind what is there; what waits for another node gets a place, and everything
-/// behind it waits with it.
+/// An immediate reply is simply appended. A request that waits for another node reserves a slot (a *place*), and all
+/// later replies wait behind it.
 struct ReplyQueue: ~Copyable {
-    /// A place in the row of answers: where in `held` the answer lies, once it is there.
+    /// A slot in the queue. Once the reply is ready, it gives the reply's range in `held`.
     struct ReplySlot {
         var start = 0
         var count = 0
@@ -16,22 +16,22 @@ struct ReplyQueue: ~Copyable {
         var end: Int { start + count }
     }
 
-    /// Room for answers before their turn that a session keeps while it is busy, in bytes.
+    /// The capacity for out-of-order replies that a busy session keeps, in bytes.
     static let heldBytesKept = 16 * 1024
 
     /// What is to be sent; the shell takes from the front. Append to it directly only while there are no places.
     var output = TransmitBuffer(capacity: 0)
-    /// How many places there are.
+    /// The number of slots in the queue.
     private(set) var placeCount = 0
-    /// Requests under way that have no place, since their client wants to hear nothing.
+    /// Pending requests that have no slot, because they get no reply.
     private(set) var silentCount = 0
-    /// The row of answers, from the first one that waits for another node.
+    /// The slots, starting with the first reply that waits for another node.
     private(set) var places: Deque<ReplySlot> = []
     /// The number of the first place.
     private var firstPlace: UInt64 = 0
-    /// Answers that came before their turn, in the order in which they came.
+    /// Replies that wait for an earlier one, in order of completion.
     private(set) var held = ByteBuffer(capacity: 0)
-    /// How many bytes of `held` have not had their turn.
+    /// How many bytes of `held` have not been moved to the output yet.
     private(set) var heldBytes = 0
 
     /// The memory that the replies take.
@@ -47,7 +47,7 @@ struct ReplyQueue: ~Copyable {
     /// Whether all replies before that place have become output.
     func hasReached(_ place: UInt64) -> Bool { firstPlace >= place }
 
-    /// Appends an answer behind all others.
+    /// Appends a reply after all others.
     mutating func write(_ body: (inout ByteBuffer) -> Void) {
         if placeCount == 0 {
             body(&output.buffer)
@@ -63,14 +63,14 @@ struct ReplyQueue: ~Copyable {
         }
     }
 
-    /// Takes a place behind all answers for a request that waits. `fill` must follow.
+    /// Reserves the next slot for a pending request. `fill` must follow.
     mutating func reserve() -> UInt64 {
         places.append(ReplySlot())
         placeCount += 1
         return firstPlace + UInt64(placeCount - 1)
     }
 
-    /// Completes the place of a request that has ended; what is complete at the front becomes output.
+    /// Writes a finished request's reply into its slot. Completed replies at the front of the queue become output.
     mutating func fill(_ place: UInt64, _ body: (inout ByteBuffer) -> Void) {
         let index = Int(place - firstPlace)
         guard index == 0 else {
@@ -103,11 +103,11 @@ struct ReplyQueue: ~Copyable {
         heldBytes = 0
     }
 
-    /// Keeps an answer until its turn comes.
+    /// Buffers a reply until all earlier ones are complete.
     private mutating func hold(_ body: (inout ByteBuffer) -> Void) -> ReplySlot {
         let start = held.count
         body(&held)
-        // One that is empty has no place there, and none to lose when the others have had their turn.
+        // An empty reply gets no offset, because that would become invalid when `held` is emptied.
         guard held.count > start else { return ReplySlot(isDone: true) }
         heldBytes += held.count - start
         return ReplySlot(start: start, count: held.count - start, isDone: true)
@@ -119,7 +119,7 @@ struct ReplyQueue: ~Copyable {
         placeCount -= 1
     }
 
-    /// Moves answers whose turn has come to the output.
+    /// Moves the completed replies at the front of the queue to the output.
     private mutating func releaseHeld() {
         while placeCount > 0, places[0].isDone {
             let first = places[0]
@@ -138,7 +138,7 @@ struct ReplyQueue: ~Copyable {
         }
     }
 
-    /// Gives back the room of answers that had their turn, while others always wait.
+    /// Compacts `held`, which would otherwise keep growing while some reply is always waiting.
     private mutating func packHeld() {
         var packed = ByteBuffer(capacity: heldBytes)
         for index in places.indices where places[index].isDone {

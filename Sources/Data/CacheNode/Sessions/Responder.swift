@@ -17,9 +17,9 @@ struct Responder: ~Copyable, RouterDelegate {
         /// Nil where the client wants no answer.
         let place: UInt64?
         var format: ReplyFormat
-        /// The session's, when the request was taken.
+        /// The session's `sentAfter` when the request was taken.
         let sentAfter: Instant
-        /// Whether the session's order counts it.
+        /// Whether it is counted in the session's `WriteOrder`.
         let isOrdered: Bool
     }
 
@@ -36,7 +36,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let place: UInt64
     }
 
-    /// Values of so many bytes, and larger ones, are sent from the store. Smaller ones of several requests leave together.
+    /// Values of at least this size are sent directly from the store. Smaller ones are copied and sent in batches.
     static let sentBytesMin = 16 * 1024
 
     private let inPlace = InPlace()
@@ -439,7 +439,7 @@ extension CommandCounters {
             default: break
             }
         case .delete:
-            // What marks an item stale removes nothing.
+            // An invalidation only marks the item as stale, so it does not count as a delete.
             if reply.status == .deleted, format.options.contains(.invalidates) { return }
             if reply.status == .deleted { deleteHits += 1 } else { deleteMisses += 1 }
         case .touch:

@@ -4,19 +4,19 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-// From a client's bytes to requests, and for what this node holds, to answers in the same call.
+// Turns a client's bytes into requests, and replies in the same call to those that this node can serve.
 //
-// The simple way, one request at a time, waits for memory twice a request: for the line of the index, then for the
-// item. So requests are taken in batches: parse and hash up to `BatchKey.countMax` keys, ask for all their index lines,
-// then for all their items, then execute them in order. Meanwhile the lines arrive side by side (`BatchPrefetcher`).
+// One request at a time would cost two cache misses each: the index line, then the item. So requests run in batches:
+// parse and hash up to `BatchKey.countMax` keys, prefetch all their index lines, then all their items, and execute them
+// in order. The cache misses then overlap (`BatchPrefetcher`).
 //
-// What one client may take of a turn is bounded, by keys and by bytes of answers; the rest waits for the next turn, so
-// that others come in between. A multi-get that meets the bound is answered in part and goes on there.
+// For fairness, one client's share of an event-loop iteration is limited in keys and in reply bytes, and the rest waits
+// for the next iteration. A multi-get that reaches the limit is answered in part and resumed later.
 
 /// Parses what a worker's clients send. Requests about keys go to the router; the other commands are answered here.
 struct SessionDispatcher: ~Copyable {
-    /// How many keys of one client are looked up in a turn, at most. More is fewer turns for deep pipelines, and
-    /// longer waits for everybody else: a key costs about half a microsecond.
+    /// The most keys of one client per event-loop iteration. A higher limit means fewer iterations for deep pipelines,
+    /// and longer waits for other clients: a key costs about half a microsecond.
     static let keysPerTurnMax = 1024
     /// How many parts of a key listing one client gets from this node's store in a turn, at most.
     private static let listingPartsPerTurnMax = 16
@@ -163,8 +163,8 @@ struct SessionDispatcher: ~Copyable {
         return consumed
     }
 
-    /// Takes what comes from a client that is not let in, or whose first line may be a login. Returns how many bytes are done
-    /// with; nil where the client is let in, and nothing was taken.
+    /// Processes the input of a client that is unauthenticated, or whose first line may be a login. Returns the number
+    /// of bytes consumed; nil if the client is logged in and nothing was consumed.
     @inline(never)
     private mutating func receiveLogin(
         _ bytes: UnsafeRawBufferPointer,
@@ -201,8 +201,8 @@ struct SessionDispatcher: ~Copyable {
 
     // MARK: - Requests about keys
 
-    /// Runs the keys of the batch in order and writes their answers. Returns how many; where it stops before the end,
-    /// the session says what it waits for.
+    /// Executes the batch's keys in order, writes their replies, and returns their number. If it stops early, the
+    /// session records what it waits for.
     private mutating func executeBatch(
         _ count: Int,
         inputBytes: Int,
@@ -218,7 +218,7 @@ struct SessionDispatcher: ~Copyable {
         return count
     }
 
-    /// Runs one key and writes its answer. False where the session must wait first; it says for what.
+    /// Executes one key and writes its reply. Returns false if the session must wait, and records the reason there.
     @inline(__always)
     private mutating func execute(
         _ entry: UnsafeMutablePointer<BatchKey>,
@@ -330,7 +330,7 @@ struct SessionDispatcher: ~Copyable {
         let format = entry.pointee.details.format
         let frame = entry.pointee.frame
         if format.command.isRead {
-            // One that also touches or creates is both.
+            // A read that also touches or creates the item needs both rights.
             let needed: Rights = frame.isRead ? .read : [.read, .write]
             if rights.isSuperset(of: needed) { return false }
             responder.answer(ReplyView(ReplyHead(.miss)), entry, of: .passUnretained(session))
@@ -350,7 +350,7 @@ struct SessionDispatcher: ~Copyable {
         return true
     }
 
-    /// Notes a request before it is executed. Reads that other nodes answer have another chance when they have (`Responder`).
+    /// Samples a request before its execution. `Responder` samples forwarded reads when their responses arrive.
     @inline(never)
     private func sample(_ entry: UnsafeMutablePointer<BatchKey>, _ router: borrowing ClientRouter, _ now: Now) {
         let (key, sampler) = (entry.pointee.frame.key, responder.metrics.sampler)
@@ -377,7 +377,7 @@ struct SessionDispatcher: ~Copyable {
 
     var gatheredCount: Int { gathered.count }
 
-    /// Executes what was gathered, in that order; the sessions' outputs have the answers that are ready.
+    /// Executes the gathered requests in order. Replies that are ready are in the sessions' outputs.
     mutating func executeGathered(_ router: inout ClientRouter, _ turn: inout Turn) {
         let count = gathered.count
         if count == 0 { return }
@@ -398,8 +398,8 @@ struct SessionDispatcher: ~Copyable {
 
     // MARK: - Other commands
 
-    /// Whether a request that is not about keys must wait for earlier ones of its connection. Those that have a place are
-    /// answered before it anyway.
+    /// Whether a request without keys must wait for earlier ones of its connection. Those with a slot in the reply
+    /// queue are answered before it anyway.
     private func mustWait(_ command: Request.Command, _ session: ClientSession) -> Bool {
         let storage = session.storage
         return switch command {
@@ -428,7 +428,7 @@ struct SessionDispatcher: ~Copyable {
         case .flushAll: flush(request, format, session, &router, &turn)
         case .version, .noop: finish(format, session)
         case .verbosity, .cacheMemoryLimit:
-            // Accepted and without effect: the log's level and the memory are the operator's.
+            // Accepted without effect: only the operator sets the log level and the memory limit.
             finish(format, session)
         case .stats:
             let query = StatsQuery(arguments: request.arguments(in: bytes), dumpsAllowed: mayList(session))
@@ -494,7 +494,7 @@ struct SessionDispatcher: ~Copyable {
             session.write { format.write(.flushNotAllowed, to: &$0) }
             return
         }
-        // Where several share the cache, a client flushes the items of its own tenant, or of nobody.
+        // With tenants, a client flushes only its own tenant's items, or those without a tenant if it has none.
         let isShared = authenticator.users?.tenants.isEmpty == false
         let tenant = session.tenant != 0 || isShared ? session.tenant : nil
         guard request.exptime == 0 || tenant == nil else {

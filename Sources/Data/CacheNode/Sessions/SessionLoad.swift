@@ -19,7 +19,7 @@ struct SessionLoad {
     /// A moving average of the values that came late. Unsized reads are expected to return this much.
     private var valueBytesMean = 0
     private(set) var deferredCount = 0
-    /// The last place comes first.
+    /// In reverse order of their slots in the reply queue.
     private var deferred: [DeferredRead] = []
 
     /// What the unsized reads are expected to return.

@@ -6,14 +6,14 @@ struct SessionScheduler: ~Copyable {
     private(set) var touched: [ClientSession] = []
     /// Sessions that wait because too many requests are under way.
     private var starved: [ClientSession] = []
-    /// Buffers for sessions that have something to say.
+    /// Buffers that are lent to active sessions.
     var buffers: BufferPool
 
     init(_ limits: BufferLimits = BufferLimits()) {
         buffers = BufferPool(keptBytesMax: limits.idleBytes)
     }
 
-    /// Lends a session room for its answers.
+    /// Lends a session a buffer for its replies.
     mutating func equip(_ session: ClientSession) {
         buffers.equip(&session.storage.pointee.replies.output.buffer)
     }
@@ -32,7 +32,7 @@ struct SessionScheduler: ~Copyable {
         }
     }
 
-    /// The session goes on when one of the requests under way has ended, whoever's it is.
+    /// Suspends the session until a pending request of any session has ended.
     mutating func starve(_ session: ClientSession) {
         session.waitsForRequest = true
         starved.append(session)

@@ -7,7 +7,7 @@ import MemcacheProtocol
 /// A plain value that refers to nothing in the process, so it can be carried to another: see `ClientSession.exportState` and
 /// `DataPlane.restoreSession`. Being `Sendable`, it cannot gain a pointer or a session's reference unnoticed.
 package struct SessionState: Sendable {
-    /// A multi-get that is answered in part: where it goes on.
+    /// Where a partly answered multi-get resumes.
     struct Remainder {
         var command = Request.Command.get
         var exptime: Int64 = 0
@@ -22,14 +22,14 @@ package struct SessionState: Sendable {
     var isClosing = false
     var login = LoginState.done
     private(set) var rights = Rights.all
-    /// Some right is missing: each request is looked at.
+    /// The client lacks some right, so each request must be checked.
     private(set) var isRestricted = false
     var isSecured = false
     /// The admin port has opened the session, which no restart passes on.
     var isAdministrator = false
     /// The number of the client's tenant; 0 is none. See `StoredKey`.
     private(set) var tenant: UInt32 = 0
-    /// When a request was given up last: what comes right after it has waited as long.
+    /// When a request last timed out. The requests right behind it have already waited as long.
     var gaveUpAt = Instant(nanoseconds: 0)
     /// The client has sent its unexecuted requests no earlier; zero if that is unknown. See `AbandonmentWatch`.
     var sentAfter = Instant(nanoseconds: 0)
@@ -41,7 +41,7 @@ package struct SessionState: Sendable {
     var listing: KeyListing?
     /// What the client watches; empty unless it has sent `watch`.
     private(set) var watched: WatchTopics = []
-    /// What the users file must go on admitting; nil where nobody asks, or the client has not said who it is.
+    /// The credential that a new users file must still admit; nil before a login, or if no users file applies.
     private(set) var credential: Credential?
 
     init(itemBytesMax: Int) {
@@ -56,9 +56,9 @@ package struct SessionState: Sendable {
         parser.skipRest()
     }
 
-    /// Lets the client in as a user.
+    /// Logs the client in as a user.
     ///
-    /// - Parameter isRevocable: false if no users file has a say in it.
+    /// - Parameter isRevocable: false if the login does not depend on the users file.
     mutating func admit(_ credential: Credential, isRevocable: Bool = true) {
         self.credential = isRevocable ? credential : nil
         rights = credential.user.rights

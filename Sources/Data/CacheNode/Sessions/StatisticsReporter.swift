@@ -26,10 +26,10 @@ struct StatisticsWriter {
         }
     }
 
-    /// Stands behind the last.
+    /// Writes the terminator after the last statistic.
     func end(to buffer: inout ByteBuffer) { done(.end, to: &buffer) }
 
-    /// Answers what has no statistics. Binary has no words for it.
+    /// Writes a status line or, in the binary protocol, an empty success response.
     func done(_ line: StatusLine, to buffer: inout ByteBuffer) {
         if style.language == .binary {
             BinaryResponse.done(style, to: &buffer)
@@ -60,7 +60,7 @@ struct StatisticsReporter {
         (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
     }
 
-    /// What all workers have counted for a client to see: its tenant's requests, or everybody's.
+    /// The counters of all workers that a client may see: its tenant's, or the totals if it has no tenant.
     private func counters(_ tenant: UInt32, _ metrics: borrowing ClientMetrics) -> CommandCounters {
         let own = metrics.counters(tenant: tenant)
         return source?.counters(worker: worker, tenant: tenant, own: own) ?? own
@@ -273,7 +273,7 @@ struct StatisticsReporter {
         }
     }
 
-    /// All items, as memcached tells of a class of slabs.
+    /// Reports all items as one memcached slab class.
     private func writeItems(
         _ writer: StatisticsWriter,
         _ session: ClientSession,
@@ -334,7 +334,7 @@ struct StatisticsReporter {
     }
 
     private func writeConnections(_ writer: StatisticsWriter, _ session: ClientSession) {
-        // A tenant's client has no business with the others.
+        // A tenant's client must not see other connections.
         let connections = session.tenant == 0 ? source?.connections() ?? [] : []
         session.write {
             for connection in connections {

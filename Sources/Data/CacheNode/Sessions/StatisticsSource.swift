@@ -14,7 +14,7 @@ package struct ProcessFacts: Sendable {
     package var acceptPausedMicroseconds: UInt64 = 0
     /// After how many seconds of silence clients are disconnected; 0 is never.
     package var idleTimeoutSeconds: UInt64 = 0
-    /// How many were.
+    /// How many clients were disconnected for that reason.
     package var idleTimeouts: UInt64 = 0
     package var bytesRead: UInt64 = 0
     package var bytesWritten: UInt64 = 0
@@ -23,12 +23,12 @@ package struct ProcessFacts: Sendable {
     package var itemBytesMax: UInt64 = 0
     package var clientPort: UInt64 = 0
     package var clientAddress = ""
-    /// Where clients on this host connect; empty where nowhere.
+    /// The path of the Unix socket for clients; empty if there is none.
     package var socketPath = ""
     package var socketMode: UInt32 = 0o700
     package var backlog = 1024
     package var prefixSeparator = ":"
-    /// Nil where nobody connects by TLS.
+    /// Nil if TLS is not configured.
     package var tls: TLSFacts?
     /// Nil without a disk tier.
     package var disk: DiskFacts?
@@ -42,7 +42,7 @@ package struct ProcessFacts: Sendable {
 
 /// What the process knows of its TLS clients.
 package struct TLSFacts: Sendable {
-    /// Handshakes that were done, and connections that ended before.
+    /// Completed handshakes, and connections that closed before completing one.
     package var handshakes: UInt64
     package var handshakesFailed: UInt64
     /// Since the certificate was read.
@@ -63,7 +63,7 @@ package struct ConnectionFacts: Sendable {
     package var listener: Endpoint?
     /// It comes from this host, by a unix socket, and has no address.
     package var isLocal: Bool
-    /// Since it last said something.
+    /// The time since the client last sent anything.
     package var silentSeconds: UInt64
 
     package init(
@@ -84,7 +84,7 @@ package struct ConnectionFacts: Sendable {
 /// What the shell adds to a worker's own statistics.
 package protocol StatisticsSource: AnyObject, Sendable {
     func facts() -> ProcessFacts
-    /// The counters of all workers, for one tenant or, where that is 0, for everybody; `own` are those of the worker that asks.
+    /// The sum of all workers' counters, for one tenant or, with 0, in total. `own` are the calling worker's.
     func counters(worker: UInt16, tenant: UInt32, own: CommandCounters) -> CommandCounters
     /// The open connections of all workers' clients.
     func connections() -> [ConnectionFacts]

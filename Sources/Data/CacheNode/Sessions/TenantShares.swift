@@ -6,7 +6,7 @@ struct TenantShares {
     private static let tenantsMax = 4096
 
     private var shares: [(entries: Int, droppedAt: UInt64?)] = [(0, nil)]
-    /// Looked up only.
+    /// Never iterated.
     private var indices: [UInt32: Index] = [:]
     /// Whose entries are dropped.
     private(set) var victim: Index = 0

@@ -3,7 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// Says what became of a request in the classic text protocol.
+/// Writes replies in the classic text protocol.
 enum TextReplies {
     /// `reply` is no error.
     static func write(
@@ -38,7 +38,7 @@ enum TextReplies {
         }
     }
 
-    /// What a read answers for an item that is there; `unique` is given for gets and gats.
+    /// Writes the reply to a read hit. `unique` is given for gets and gats.
     @inline(__always)
     static func hit(
         _ unique: UInt64?,

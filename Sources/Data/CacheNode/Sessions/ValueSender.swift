@@ -16,7 +16,7 @@ import PeerProtocol
 package protocol ValueSender: AnyObject {
     /// Sends bytes with a value between them.
     ///
-    /// - Returns: how many bytes of all have left; 0 where none may.
+    /// - Returns: the total number of bytes sent; 0 if sending is not allowed now.
     func send(
         _ before: UnsafeRawBufferPointer,
         _ value: ItemValue,

@@ -39,7 +39,7 @@ struct WatchRecorder: ~Copyable {
         if !isOn { batch.pointee = Batch() }
     }
 
-    /// - Parameter key: as nodes know it.
+    /// - Parameter key: in its stored form (`StoredKey`).
     func record(_ event: WatchEvent?, key: UnsafeRawBufferPointer) {
         guard let event, topics.contains(event.topic) else { return }
         let start = batch.pointee.keys.count
