@@ -1,10 +1,10 @@
 internal import CGcrypt
 
-/// AES-256-OCB (RFC 7253) with a key that is made ready once: for a short record that costs more than the cipher.
+/// AES-256-OCB (RFC 7253). The key is set up only once, because that costs more than encrypting a short record.
 ///
 /// From libgcrypt, which uses the wide AES instructions of newer processors. It measured faster than GCM.
 struct AESOCB: Sendable {
-    /// Written to by each call, but only by who has the one reference to it: see `begin`.
+    /// Each call mutates it, but only while it is uniquely referenced: see `begin`.
     private final class Context: @unchecked Sendable {
         let handle: gcry_cipher_hd_t
 
@@ -45,7 +45,7 @@ struct AESOCB: Sendable {
         precondition(isEncrypted, "libgcrypt does not seal \(plain.count) bytes")
     }
 
-    /// Writes what was encrypted to `output`; false where it is not authentic, and then nobody may read what is written.
+    /// Writes the plaintext to `output`. Returns false if authentication fails; `output` must not be used then.
     mutating func decrypt(
         _ encrypted: UnsafeRawBufferPointer,
         _ counter: UInt64,
@@ -58,12 +58,12 @@ struct AESOCB: Sendable {
             && gcry_cipher_checktag(context.handle, start + count, Sodium.tagBytes) == 0
     }
 
-    /// Starts a record; nothing of the one before is left.
+    /// Starts a record, and resets the state of the previous one.
     private mutating func begin(_ counter: UInt64, _ header: UnsafeRawBufferPointer) -> Bool {
         if !isKnownUniquelyReferenced(&context) { context = Context(key: key) }
         return withUnsafeBytes(of: Nonce(counter)) { gcry_cipher_setiv(context.handle, $0.baseAddress, $0.count) } == 0
             && gcry_cipher_authenticate(context.handle, header.baseAddress, header.count) == 0
-            // What follows is all of it.
+            // The next call passes the whole record.
             && gcry_cipher_ctl(context.handle, Int32(GCRYCTL_FINALIZE.rawValue), nil, 0) == 0
     }
 }

@@ -1,6 +1,6 @@
 internal import CSodium
 
-/// ChaCha20-Poly1305 (RFC 8439): as fast on every processor, with nothing to make ready before.
+/// ChaCha20-Poly1305 (RFC 8439). It needs neither special CPU instructions nor a key setup.
 enum ChaChaPoly {
     /// Writes `plain`, encrypted, and its tag to `output`, which may begin where `plain` does.
     static func encrypt(
@@ -25,7 +25,7 @@ enum ChaChaPoly {
         }
     }
 
-    /// Writes what was encrypted to `output`; false where it is not authentic.
+    /// Writes the plaintext to `output`. Returns false if authentication fails.
     static func decrypt(
         _ encrypted: UnsafeRawBufferPointer,
         with key: [UInt8],

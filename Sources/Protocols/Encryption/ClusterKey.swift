@@ -1,4 +1,4 @@
-/// A secret that the nodes of a cluster share: whoever has it is one of them.
+/// The secret that the nodes of a cluster share. Any process that has it is trusted as a member.
 ///
 /// It encrypts nothing itself. The keys of packets and connections are derived from it.
 package struct ClusterKey: Hashable, Sendable {
@@ -6,10 +6,10 @@ package struct ClusterKey: Hashable, Sendable {
     package static let bytes = 32
 
     package let material: [UInt8]
-    /// By what people and packets call the key: the start of a hash of it, which tells nothing about it.
+    /// Identifies the key to operators and in packets. It is a prefix of the key's hash, and does not reveal the key.
     package let id: ClusterKeyID
 
-    /// Nil where there are not `bytes` bytes.
+    /// Nil unless `material` has the length `bytes`.
     package init?(material: [UInt8]) {
         guard material.count == Self.bytes else { return nil }
         self.material = material
@@ -30,7 +30,7 @@ package struct ClusterKey: Hashable, Sendable {
 }
 
 extension ClusterKey: CustomStringConvertible {
-    /// The id; the material is in no text.
+    /// Only the id, so that the key material is never printed.
     package var description: String { id.description }
 }
 

@@ -3,20 +3,20 @@ package import Membership
 
 // Encryption of gossip.
 //
-// The problem: whoever can send a datagram to a node could tell it that all others are gone. With a shared key in hand,
-// the usual way (one key, a random nonce for each packet) fails in three places: nonces repeat after some 2^32 packets
-// under a key; a captured packet can be sent again, hours later or to a node that has just restarted and remembers
-// nothing; and the extra bytes break the budget of an idle node.
+// The problem: anyone who can send a datagram to a node could report all other members as down. The usual scheme (one
+// shared key, a random nonce per packet) has three flaws. Nonces repeat after about 2^32 packets. A captured packet can
+// be replayed, hours later or to a node that has just restarted. And the extra bytes exceed the traffic budget of an
+// idle node.
 //
-// The idea: each start of a node draws 64 random *start bits*. A packet from one start to another is encrypted under a key
-// that is derived from the cluster key and both sides' start bits, with a counter for a nonce. So it decrypts at one node,
-// in one run of it, and once: a replay window per sender's start sees to the last. A node that does not know the start
-// bits at an address asks for them with a *hello*, encrypted under a key of its own start bits alone; nothing is learned
-// from a hello, since it may be old. The answer is encrypted for the requester, and so proves that it is fresh. The first
-// packet that decrypts under the pair's key proves the other direction.
+// The approach: each process draws 64 random *start bits* at startup. A packet is encrypted under a key derived from
+// the cluster key and both processes' start bits, with a counter as the nonce. So only one process accepts it, and only
+// once, because of a replay window per sender. A node that does not know the start bits at an address requests them
+// with a *hello*, whose key uses only its own start bits. A hello may be a replay, so it establishes no session. The
+// reply is encrypted for the requester, which proves that it is fresh. The first packet that decrypts under the pair's
+// key proves the same for the other direction.
 //
-// Since a session knows who is at both ends, the part of a datagram that says so (48 bytes) need not travel: with all
-// its headers an encrypted ping is shorter than a plain one.
+// A session identifies both ends, so that part of a datagram (48 bytes) is omitted. With all its headers, an encrypted
+// ping is shorter than a plain one.
 //
 // On the wire, little-endian:
 //
@@ -25,8 +25,8 @@ package import Membership
 //
 // The header and the cluster's name are authenticated with the body.
 
-/// Encrypts what a node's membership sends and decrypts what comes, with ChaCha20-Poly1305: there is no handshake in
-/// which two nodes could find out that both have instructions for AES.
+/// Encrypts and decrypts a node's gossip. It always uses ChaCha20-Poly1305, because there is no handshake in which two
+/// nodes could negotiate AES.
 package struct GossipEncryptor: Sendable {
     /// How many bytes encryption adds to a datagram, at most.
     package static let overheadBytes = headerBytes + tagBytes
@@ -34,42 +34,42 @@ package struct GossipEncryptor: Sendable {
     static let tagBytes = Sodium.tagBytes
     private static let version: UInt8 = 2
 
-    /// Sessions with starts of other nodes, at most; beyond it the oldest goes, and is made anew when it is needed.
+    /// The most sessions with other processes. Beyond it the oldest is dropped, and set up again when needed.
     package static let sessionsMax = 8192
-    /// Addresses that were asked for their start bits and have not answered, at most.
+    /// The most addresses with an unanswered hello.
     package static let pendingMax = 1024
-    /// Datagrams that wait for one of them, at most; beyond it the oldest goes.
+    /// The most datagrams queued for one such address. Beyond it the oldest is dropped.
     static let waitingMax = 4
-    /// How long an address is waited for.
+    /// How long to wait for the reply to a hello.
     static let pendingMilliseconds: UInt64 = 5000
-    /// How soon an address is asked again.
+    /// The minimum interval between hellos to one address.
     static let helloMilliseconds: UInt64 = 100
-    /// Packets of unknown starts that are tried, a second.
+    /// The rate limit on attempts to decrypt packets from unknown processes.
     static let strangersPerSecond: UInt64 = 4000
-    /// Hellos to those whose packets this node could not decrypt, a second.
+    /// The rate limit on hellos to senders whose packets this node could not decrypt.
     static let challengesPerSecond: UInt64 = 50
 
     private struct Flags: OptionSet {
         let rawValue: UInt8
         static let hello = Flags(rawValue: 1)
         static let reply = Flags(rawValue: 2)
-        /// The datagram's header is that of the session.
+        /// The datagram's header is omitted, because the session implies it.
         static let short = Flags(rawValue: 4)
         /// With `short`: the datagram has no target.
         static let untargeted = Flags(rawValue: 8)
         static let known: Flags = [.hello, .reply, .short, .untargeted]
     }
 
-    /// One start of another node, proven to live while this one does.
+    /// A session with another process, which has proved that it ran during this process's lifetime.
     private struct Session: Sendable {
-        /// The upper half of its counters, rising from session to session; no two have the same, so that none repeats.
+        /// The upper half of the session's nonce counters. It is unique per session, so that no nonce repeats.
         var ordinal: UInt64
         let peer: GossipDatagram.Origin
-        /// It has a session with this start too, and so needs no long headers.
+        /// Whether the peer also has a session with this process, so that datagram headers can be omitted.
         var knowsUs: Bool
         /// It encrypts with this node's active key, or is about to.
         var hasActiveKey = true
-        /// The key under which it said hello.
+        /// The cluster key of the peer's hello.
         var introducedWith: ClusterKeyID
         var sent: UInt64 = 0
         var lastHello: UInt64 = 0
@@ -122,7 +122,7 @@ package struct GossipEncryptor: Sendable {
         challenges = RateLimit(perSecond: Self.challengesPerSecond, burst: Self.challengesPerSecond, now: now)
     }
 
-    /// Whether bytes look like an encrypted packet, to whoever has no key.
+    /// Whether bytes look like an encrypted packet. The check needs no key.
     package static func isEncrypted(_ bytes: UnsafeRawBufferPointer) -> Bool { Header(bytes) != nil }
 
     /// Sessions and addresses without one, for metrics.
@@ -136,15 +136,15 @@ package struct GossipEncryptor: Sendable {
         helloKeys.removeAll { ring[$0.id] == nil }
         for startBits in order {
             sessions[startBits]?.incoming.removeAll { ring[$0.id] == nil }
-            // A key is used once all that live have it; who was away says hello under an older one.
+            // A key is activated once all live members have it. A returning one sends a hello under an older key.
             if isRotated { sessions[startBits]?.hasActiveKey = true }
         }
     }
 
     // MARK: - Encryption
 
-    /// Encrypts a datagram for an address, and puts what is to be sent into `packets`: the packet, or a hello that asks
-    /// who lives there, after whose answer the datagram follows.
+    /// Encrypts a datagram and appends it to `packets`. If the address has no session, it sends a hello instead, and
+    /// queues the datagram until the reply arrives.
     package mutating func encrypt(
         _ datagram: [UInt8],
         to endpoint: Endpoint,
@@ -237,7 +237,7 @@ package struct GossipEncryptor: Sendable {
         return Sodium.derive(from: key.material, purpose: "henge gossip 2", salt.array() + clusterName)
     }
 
-    /// What is encrypted in a packet; nil where it is not authentic.
+    /// A packet's plaintext; nil if authentication fails.
     private func plaintext(_ packet: UnsafeRawBufferPointer, with key: [UInt8], _ counter: UInt64) -> [UInt8]? {
         let encrypted = UnsafeRawBufferPointer(rebasing: packet[Self.headerBytes...])
         let context = Array(packet[..<Self.headerBytes]) + clusterName
@@ -257,9 +257,9 @@ package struct GossipEncryptor: Sendable {
         return isAuthentic ? body : nil
     }
 
-    // MARK: - Asking who lives at an address
+    // MARK: - Session setup
 
-    /// Makes room for an address that is waited for; nil where there is none.
+    /// Finds or adds the pending entry of an address; nil if the table is full.
     private mutating func waitFor(_ endpoint: Endpoint, _ now: Instant) -> Dictionary<Endpoint, Pending>.Index? {
         if let index = pending.index(forKey: endpoint) {
             if now.milliseconds(since: pending.values[index].since) > Self.pendingMilliseconds {
@@ -300,7 +300,7 @@ package struct GossipEncryptor: Sendable {
         packets.append(GossipPacket(bytes: packet, endpoint: endpoint))
     }
 
-    /// Says hello to somebody whose packets show that it does not know this start.
+    /// Sends a rate-limited hello to an address with which this process has no working session.
     private mutating func challenge(_ endpoint: Endpoint, _ now: Instant, packets: inout [GossipPacket]) {
         guard challenges.take(now), waitFor(endpoint, now) != nil else { return }
         askIfDue(endpoint, now, packets: &packets)
@@ -336,7 +336,7 @@ package struct GossipEncryptor: Sendable {
         guard header.clusterTag == clusterTag else { return .refused(.foreignCluster) }
         let keyID = ClusterKeyID(header.keyID)
         guard ring[keyID] != nil else {
-            // It may not know yet that this node lacks the key; a hello under one that both have tells it.
+            // The sender may not know that this node lacks the key. A hello under a common key informs it.
             if addresses[endpoint] != nil { challenge(endpoint, now, packets: &packets) }
             return .refused(.unknownKey)
         }
@@ -374,7 +374,7 @@ package struct GossipEncryptor: Sendable {
         return .datagram(datagram)
     }
 
-    /// The whole datagram; nil where the body is none, or is short and there is no session that tells the rest.
+    /// Restores an omitted header. Nil if there is no session to supply it, or if the body is not a datagram.
     private func datagram(_ body: [UInt8], _ header: Header) -> [UInt8]? {
         guard header.flags.contains(.short) else { return body }
         guard let session = sessions[header.sender] else { return nil }
@@ -382,7 +382,7 @@ package struct GossipEncryptor: Sendable {
         return GossipDatagram.withHeader(GossipDatagram.Header(origin: session.peer, target: target), body)
     }
 
-    /// Tells whoever asks this node's start bits, encrypted for that requester.
+    /// Replies to a hello with this node's start bits, encrypted for the requester.
     private mutating func answerHello(
         _ header: Header,
         _ keyID: ClusterKeyID,
@@ -391,8 +391,8 @@ package struct GossipEncryptor: Sendable {
         _ now: Instant,
         packets: inout [GossipPacket]
     ) -> DecryptedPacket {
-        // The own hello, to a seed that is this node itself, comes here as well: it is answered like any, so that
-        // membership finds itself.
+        // If a seed is this node itself, its own hello arrives here. It gets a normal reply, so that the membership
+        // protocol recognizes the address as its own.
         if let session = sessions[header.sender], header.counter <= session.lastHello { return .refused(.replayed) }
         guard strangers.take(now) else { return .refused(.overLimit) }
         let key = derive(keyID, header.sender, 0)
@@ -412,7 +412,7 @@ package struct GossipEncryptor: Sendable {
             let packet = encrypt(body.array(), .reply, reply, receiver: header.sender, counter: ordinal << 32)
             packets.append(GossipPacket(bytes: packet, endpoint: endpoint))
         }
-        // Another start answers at an address that this node knows: it has to be asked itself, a hello may be old.
+        // The hello is from a different process at a known address. It may be a replay, so verify it with a hello.
         if let mapped = addresses[endpoint], mapped != header.sender { challenge(endpoint, now, packets: &packets) }
         return .nothing
     }
@@ -427,7 +427,7 @@ package struct GossipEncryptor: Sendable {
         guard let (echo, origin) = Self.reply(body) else { return .refused(.malformed) }
         var asked = endpoint
         if pending[endpoint]?.hellos.contains(echo) != true {
-            // It answers from another address than the one that was asked; no two hellos have the same number.
+            // The reply comes from another address than the hello went to. Hello numbers are unique.
             guard let found = pending.first(where: { $0.value.hellos.contains(echo) }) else {
                 return .refused(.replayed)
             }
@@ -456,7 +456,7 @@ package struct GossipEncryptor: Sendable {
         }
     }
 
-    /// Begins with the first packet that proves the other start alive; what it sent before counts as seen.
+    /// Starts a session with the first packet that is provably fresh. The sender's earlier packets count as replays.
     private mutating func begin(
         with header: Header,
         _ peer: GossipDatagram.Origin,
@@ -475,7 +475,7 @@ package struct GossipEncryptor: Sendable {
         order.append(header.sender)
     }
 
-    /// Notes which start lives at an address; late packets of an earlier one change nothing.
+    /// Records which process is at an address. Late packets of an earlier process do not change that.
     private mutating func map(_ endpoint: Endpoint, to startBits: UInt64) {
         guard let session = sessions[startBits] else { return }
         if let known = addresses[endpoint], known != startBits, let other = sessions[known],
@@ -490,7 +490,7 @@ package struct GossipEncryptor: Sendable {
         addresses[endpoint] = startBits
     }
 
-    /// What stands in clear.
+    /// The unencrypted header of a packet.
     private struct Header {
         var flags: Flags
         var clusterTag: UInt32
@@ -517,7 +517,7 @@ package struct GossipEncryptor: Sendable {
     }
 }
 
-/// Bytes for an address.
+/// A packet and its destination.
 package struct GossipPacket: Hashable, Sendable {
     package var bytes: [UInt8]
     package var endpoint: Endpoint
@@ -526,9 +526,9 @@ package struct GossipPacket: Hashable, Sendable {
 /// What was in a packet.
 package enum DecryptedPacket: Hashable, Sendable {
     case datagram([UInt8])
-    /// It was part of finding each other; there is nothing for membership in it.
+    /// It was part of the session setup, and carries no datagram.
     case nothing
-    /// It changes nothing.
+    /// It was rejected.
     case refused(EncryptionRefusal)
 }
 
@@ -540,17 +540,17 @@ package enum EncryptionRefusal: String, Hashable, Sendable, CaseIterable {
     case plain
     /// Encrypted, where this node has no cluster key.
     case sealed
-    /// Of another cluster's name.
+    /// From a cluster with another name.
     case foreignCluster = "foreign-cluster"
     /// Encrypted with a key that this node does not have.
     case unknownKey = "unknown-key"
-    /// Not encrypted by who has the key, or changed on the way.
+    /// Authentication failed: the sender lacks the key, or the data was modified in transit.
     case forged
-    /// Seen before, or too late to tell.
+    /// A duplicate, or too old for the replay window.
     case replayed
-    /// Meant for an earlier start of this node, or one that it has let go.
+    /// Addressed to other start bits than this process's, such as those of an earlier process.
     case outdated
-    /// Beyond the limit of strangers' packets.
+    /// Over the rate limit for packets from unknown senders.
     case overLimit = "over-limit"
 }
 
@@ -559,7 +559,7 @@ package struct EncryptionStatistics: Hashable, Sendable {
     package var encrypted: UInt64 = 0
     package var decrypted: UInt64 = 0
     package var hellos: UInt64 = 0
-    /// Datagrams that found no room while their receiver was asked for its start bits.
+    /// Datagrams dropped for lack of queue space while their receiver's start bits were being requested.
     package var unsent: UInt64 = 0
     package var refused: [EncryptionRefusal: UInt64] = [:]
 

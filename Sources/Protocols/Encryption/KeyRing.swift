@@ -2,14 +2,14 @@ package import ClusterCore
 
 // The cluster keys that a node has.
 //
-// The problem: a key that leaked, or that somebody who left the team knows, must be replaced while the cluster runs.
-// All nodes cannot change at the same instant, so for a while there are two keys, and a node that is away for that
-// while must find back.
+// The problem: a key that has leaked, or that a former team member knows, must be rotated while the cluster runs. The
+// nodes cannot all switch at once, so two keys coexist for a while, and a node that is down during that time must be
+// able to rejoin.
 //
-// The idea: three steps, each spread to all before the next. *Install* a key: every node decrypts what is encrypted with it.
-// *Use* it: every node encrypts with it. *Remove* the old one. The ring is a value that merges without regard to order
-// (keys by union, removals over keys, the key in use by the highest stamp), so nodes pass on whole rings whenever they
-// meet and end up with the same, also when two operators act on both sides of a split.
+// The approach: three steps, each of which reaches all nodes before the next. *Install* a key: every node can decrypt
+// with it. *Use* it: every node encrypts with it. *Remove* the old one. Keyrings merge in any order (the union of the
+// keys, removals override keys, the highest stamp selects the active key). So nodes exchange whole keyrings and
+// converge, even if operators make changes on both sides of a partition.
 
 /// The keys of a node: which it decrypts with, and the one that it encrypts with.
 package struct KeyRing: Hashable, Sendable {
@@ -22,15 +22,15 @@ package struct KeyRing: Hashable, Sendable {
     package private(set) var keys: [ClusterKey]
     /// The key that encrypts. It is one of `keys`.
     package private(set) var active: ClusterKeyID
-    /// When the active key was chosen, in steps of this ring.
+    /// The keyring's logical time at which the active key was chosen.
     private(set) var activeStamp: UInt64
     /// Keys that were removed, by id. None of them is in `keys`.
     private(set) var removals: [Removal]
 
-    /// The word that a key is not to be trusted any more.
+    /// The record that a key is no longer trusted.
     struct Removal: Hashable, Sendable {
         var id: ClusterKeyID
-        /// When, in steps of the ring.
+        /// The keyring's logical time of the removal.
         var stamp: UInt64
     }
 
@@ -75,7 +75,7 @@ package struct KeyRing: Hashable, Sendable {
         active = id
     }
 
-    /// Trusts that key no more.
+    /// Removes a key, so that it is no longer accepted.
     package mutating func remove(_ id: ClusterKeyID) throws(KeyRingError) {
         guard self[id] != nil else { throw .isUnknown(id) }
         guard id != active else { throw .isActive(id) }
@@ -89,7 +89,7 @@ package struct KeyRing: Hashable, Sendable {
 
     // MARK: - Merging
 
-    /// What this ring and another one say together. Commutes, associates, and is idempotent as long as no limit is hit.
+    /// Merges another keyring. Commutative, associative and idempotent as long as no limit is reached.
     package mutating func merge(_ other: KeyRing) {
         if (other.activeStamp, other.active) > (activeStamp, active) {
             activeStamp = other.activeStamp
@@ -106,7 +106,7 @@ package struct KeyRing: Hashable, Sendable {
         normalize()
     }
 
-    /// A key that one side removed while the other began to use it stays: without it the sides would not meet again.
+    /// A key that one side removed while the other activated it is kept, or the sides could not communicate again.
     private mutating func normalize() {
         removals.removeAll { $0.id == active }
         removals.sort { ($0.stamp, $0.id) > ($1.stamp, $1.id) }
@@ -187,7 +187,7 @@ extension KeyRing {
         let ids = Set(keys.map(\.id))
         guard reader.remaining == 0, ids.count == keys.count, ids.contains(active),
             Set(removals.map(\.id)).count == removals.count, removals.allSatisfy({ !ids.contains($0.id) }),
-            // A stamp counts steps; one that leaves no room for another is nobody's.
+            // Stamps count changes, so one that is close to overflowing cannot be genuine.
             removals.allSatisfy({ $0.stamp < 1 << 62 }), activeStamp < 1 << 62
         else { throw MalformedBytes() }
         normalize()

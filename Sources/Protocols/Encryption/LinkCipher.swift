@@ -22,7 +22,7 @@ struct LinkCipher: Sendable {
             ?? ChaChaPoly.encrypt(plain, with: key, counter, authenticating: context, to: output)
     }
 
-    /// Writes what was encrypted to `output`; false where it is not authentic.
+    /// Writes the plaintext to `output`. Returns false if authentication fails.
     mutating func decrypt(
         _ encrypted: UnsafeRawBufferPointer,
         _ counter: UInt64,

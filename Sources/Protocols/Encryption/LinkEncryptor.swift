@@ -3,25 +3,25 @@ internal import Membership
 
 // Encryption of connections between nodes.
 //
-// Each side draws a key pair for the connection (X25519, RFC 7748) and sends its public half in the clear, with the
-// ids of the cluster keys that it has; whoever was called chooses one of them. What both then derive from the shared
-// secret, the chosen cluster key and all bytes of the handshake, only primaries of that cluster key can derive, and later
-// nobody, since the key pairs are gone with the connection. The first record of either side proves that it could.
+// Each side generates an ephemeral key pair (X25519, RFC 7748) and sends the public key in the clear, with the ids of
+// its cluster keys. The accepting side chooses one. The session keys derive from the shared secret, that cluster key
+// and the whole handshake. Deriving them requires the cluster key, and is impossible once the key pairs are discarded
+// (forward secrecy). Each side's first record proves that it has them.
 //
 // In the clear, little-endian: "HL", version, bit 1: the processor has instructions for AES (1 byte), cluster tag (4),
 // public key (32), number of key ids (1), key ids. Then records: length of what follows (4 bytes), encrypted bytes, tag
 // (16). The length is authenticated; the nonce is a counter of the direction. They are encrypted with AES-256-OCB where both
 // sides have instructions for it, else with ChaCha20-Poly1305, which takes several times as long.
 //
-// When another cluster key comes into use, a connection goes over to it without a pause: a record with the highest bit
-// of its length set names the key, and what follows in that direction is encrypted under a key that derives from the one
-// before and that cluster key. So by the time an old key is removed no connection rests on it any more.
+// When another cluster key becomes active, a connection rekeys without a pause. A record with the highest bit of its
+// length set names the key, and later records in that direction use a key derived from the previous one and that
+// cluster key. So no connection depends on an old key by the time it is removed.
 //
-// A gateway uses the same handshake with a key from outside the ring. Such a connection never goes over to another key.
+// A gateway uses the same handshake with a key from outside the keyring. Such a connection never rekeys.
 
-/// One side of an encrypted connection: takes what came, gives what is to be sent.
+/// One side of an encrypted connection. It transforms bytes and does no I/O.
 package struct LinkEncryptor: Sendable {
-    /// Who called whom.
+    /// Whether this side opened or accepted the connection.
     package enum Role: Hashable, Sendable {
         case caller
         case called
@@ -53,12 +53,12 @@ package struct LinkEncryptor: Sendable {
     }
 
     private struct Direction: Sendable {
-        /// The cluster key that it rests on.
+        /// The cluster key from which it is derived.
         var id: ClusterKeyID
         var cipher: LinkCipher
         var records: UInt64 = 0
 
-        /// Goes over to another cluster key.
+        /// Rekeys with another cluster key.
         mutating func change(to next: ClusterKey, _ clusterName: [UInt8]) {
             let key = Sodium.derive(from: next.material + cipher.key, purpose: "henge link 2 next", clusterName)
             cipher = LinkCipher(key: key, usesAES: cipher.usesAES)
@@ -87,8 +87,8 @@ package struct LinkEncryptor: Sendable {
 
     /// - Parameters:
     ///   - secret: 32 random bytes, drawn for this connection alone.
-    ///   - hasAES: whether this processor has instructions for AES; nil: as it is.
-    ///   - gatewayKeys: what a caller may use instead of the ring.
+    ///   - hasAES: whether this processor has AES instructions; nil to detect that.
+    ///   - gatewayKeys: the keys that an initiator may use instead of the keyring.
     package init(
         _ role: Role,
         ring: KeyRing,
@@ -107,7 +107,7 @@ package struct LinkEncryptor: Sendable {
         if role == .caller { preface = makePreface(ring.ids) }
     }
 
-    /// Whether bytes look like the start of an encrypted connection, to whoever has no key.
+    /// Whether bytes look like the start of an encrypted connection. The check needs no key.
     package static func isEncrypted(_ bytes: UnsafeRawBufferPointer) -> Bool {
         bytes.count >= 3 && bytes[0] == UInt8(ascii: "H") && bytes[1] == UInt8(ascii: "L") && bytes[2] == version
     }
@@ -118,10 +118,10 @@ package struct LinkEncryptor: Sendable {
     /// Whether the other side's handshake is in, so that `encrypt` may be called.
     package var isEstablished: Bool { keys != nil }
 
-    /// The cluster key that the other side has shown to have last; nil before the connection is established.
+    /// The cluster key that the other side last used; nil before the connection is established.
     package var keyID: ClusterKeyID? { keys?.receiving.id }
 
-    /// Follows the key ring: with another key in use, says so in `output` and goes over to it.
+    /// Applies a new keyring. If the active key has changed, it writes a key change record to `output` and rekeys.
     package mutating func adopt(_ ring: KeyRing, into output: inout ByteBuffer) {
         guard gatewayKey == nil else { return }
         self.ring = ring
@@ -143,7 +143,7 @@ package struct LinkEncryptor: Sendable {
         return buffer.array()
     }
 
-    // MARK: - What comes in
+    // MARK: - Receiving
 
     /// Takes what is complete at the start of `input`: decrypts records into `plain`; a handshake's answer goes to
     /// `output`. Throws where the other side is no member of the cluster; the connection is then of no use.
@@ -243,7 +243,7 @@ package struct LinkEncryptor: Sendable {
         return 4 + length
     }
 
-    // MARK: - What goes out
+    // MARK: - Sending
 
     /// Encrypts bytes into as many records as they need.
     package mutating func encrypt(_ plain: UnsafeRawBufferPointer, into output: inout ByteBuffer) {

@@ -1,13 +1,13 @@
 internal import CSodium
 
-/// What encryption takes from libsodium, but for the ciphers.
+/// The libsodium functions that encryption needs, apart from the ciphers.
 enum Sodium {
     /// The length of keys, secret and public, in bytes.
     static let keyBytes = 32
     /// How much longer an encrypted text is than the plain one, in bytes.
     static let tagBytes = 16
 
-    /// Whether this processor has instructions for AES; without them it is slow, and its time tells of the key.
+    /// Whether this processor has AES instructions. Without them AES is slow, and its timing leaks the key.
     static let hasAES: Bool = {
         precondition(sodium_init() >= 0, "libsodium does not start")
         return crypto_aead_aes256gcm_is_available() == 1
@@ -17,7 +17,7 @@ enum Sodium {
     ///
     /// - Parameter secret: 16 to 64 bytes.
     static func derive(from secret: [UInt8], purpose: String, _ context: [UInt8]) -> [UInt8] {
-        // It starts the library.
+        // This initializes the library.
         _ = hasAES
         let input = Array(purpose.utf8) + [0] + context
         var key = [UInt8](repeating: 0, count: keyBytes)
@@ -35,8 +35,8 @@ enum Sodium {
         return key
     }
 
-    /// What both sides know who have one secret and the other's public key; nil for a public key that would give the same
-    /// with every secret.
+    /// The X25519 shared secret. Nil for a low-order public key, which would give the same result with every secret
+    /// key.
     static func shared(_ secret: [UInt8], _ publicKey: [UInt8]) -> [UInt8]? {
         precondition(secret.count == keyBytes && publicKey.count == keyBytes, "a key of another length")
         var result = [UInt8](repeating: 0, count: keyBytes)

@@ -20,7 +20,7 @@ package enum StatsQuery: Hashable {
     case cacheDump(classID: UInt32, limit: UInt32)
     case refused(ErrorReply)
 
-    /// Reads the arguments of a `stats` request. Names are taken whole, tokens too many are ignored.
+    /// Parses the arguments of a `stats` request. Names must match exactly, and extra tokens are ignored.
     package init(arguments: UnsafeRawBufferPointer, dumpsAllowed: Bool) {
         var line = LineCursor(arguments, from: 0, to: arguments.count)
         guard let topic = line.next() else {
@@ -111,7 +111,7 @@ package enum CrawlerQuery: Hashable {
     case keyDump(Selection)
     case refused(ErrorReply)
 
-    /// Reads the arguments of an `lru_crawler` request. Tokens too many are ignored.
+    /// Parses the arguments of an `lru_crawler` request. Extra tokens are ignored.
     ///
     /// `answersPending` says that earlier requests of the connection are not answered yet, which refuses dumps.
     package init(arguments: UnsafeRawBufferPointer, dumpsAllowed: Bool, answersPending: Bool) {

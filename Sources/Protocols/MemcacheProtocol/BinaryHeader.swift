@@ -14,11 +14,11 @@ public struct BinaryHeader: Sendable, Hashable {
     public var keyLength: UInt16
     public var extrasLength: UInt8
     public var dataType: UInt8 = 0
-    /// Of an answer `BinaryStatus`, of a request without meaning.
+    /// A `BinaryStatus` in a response; unused in a request.
     public var status: UInt16 = 0
     /// Extras, key and value, in bytes.
     public var bodyLength: UInt32
-    /// Whatever the client wants to find in the answer.
+    /// A value of the client's choice, which the response echoes.
     public var opaque: UInt32
     /// The CAS unique; 0 is none.
     public var unique: UInt64
@@ -123,7 +123,7 @@ public enum BinaryOpcode: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// What became of a binary request. libmemcached takes any other number for a broken server.
+/// The status of a binary response. libmemcached treats any other number as a broken server.
 public enum BinaryStatus: UInt16, Sendable, CaseIterable {
     case success = 0x00
     case notFound = 0x01
@@ -138,7 +138,7 @@ public enum BinaryStatus: UInt16, Sendable, CaseIterable {
     /// Also for every other failure of the server, with another text.
     case outOfMemory = 0x82
 
-    /// The body of an answer that has no other.
+    /// The default body of a response with this status.
     @inlinable
     public var text: StaticString {
         switch self {

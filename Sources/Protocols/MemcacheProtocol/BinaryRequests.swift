@@ -4,8 +4,8 @@ import ClusterCore
 enum BinaryRequests {
     /// Parses the packet at the front of `bytes`.
     ///
-    /// What is wrong with it is answered from the header alone, and its body is skipped as it comes. Where the lengths
-    /// contradict each other, nobody knows where the next packet begins, so the answer is the last.
+    /// An invalid packet is refused from its header alone, and its body is skipped as it arrives. If the lengths
+    /// contradict each other, the start of the next packet is unknown, so the connection closes after the error.
     static func parse(
         _ bytes: UnsafeRawBufferPointer,
         _ request: inout Request,

@@ -62,7 +62,7 @@ public enum BinaryResponse {
         }
     }
 
-    /// An answer whose body is a text: version, or a failure with another than its own.
+    /// A response with a text body: the version, or a failure with a custom message.
     @inlinable
     public static func text(
         _ style: ReplyStyle,
@@ -84,7 +84,7 @@ public enum BinaryResponse {
         }
     }
 
-    /// One statistic; `done` behind the last.
+    /// One statistic. Call `done` after the last.
     public static func stat(_ style: ReplyStyle, _ name: String, _ value: String, to buffer: inout ByteBuffer) {
         let name = Array(name.utf8)
         let value = Array(value.utf8)

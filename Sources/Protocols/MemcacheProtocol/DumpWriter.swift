@@ -2,7 +2,7 @@ package import ClusterCore
 
 /// Writes the lines of the dumps: `stats cachedump`, `stats detail dump`, `lru_crawler metadump` and `mgdump`.
 package enum DumpWriter {
-    /// What a metadump tells of an item.
+    /// The item metadata in a metadump line.
     package struct ItemFacts {
         /// Unix seconds; nil is never.
         package var expiry: UInt32?

@@ -13,9 +13,9 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case outOfMemoryStoring
     /// The result of incr or decr, which may be longer than the number before, finds no room.
     case outOfMemoryIncrementing
-    /// The number of incr or decr is none.
+    /// The delta of incr or decr is not a number.
     case invalidDelta
-    /// The value under incr or decr is no number.
+    /// The value to increment or decrement is not a number.
     case nonNumericValue
     /// The expiry of touch, gat or flush_all is no number.
     case invalidExptime
@@ -27,7 +27,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case invalidShutdownMode
     /// cache_memlimit under 8 megabytes.
     case memoryLimitTooSmall
-    /// cache_memlimit with what must be bytes.
+    /// cache_memlimit with a number so large that it must be meant as bytes.
     case memoryLimitInBytes
     /// cache_memlimit with a limit that the store cannot take.
     case memoryLimitOutOfBounds
@@ -45,7 +45,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case cacheDumpNotAllowed
     /// stats cachedump with arguments missing.
     case cacheDumpArgumentsMissing
-    /// stats cachedump of a class that cannot be.
+    /// stats cachedump with an invalid slab class.
     case illegalSlabID
     /// lru_crawler metadump where dumps are switched off (`-X`).
     case metadumpNotAllowed
@@ -87,9 +87,9 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case invalidArithmeticMode
     /// The opaque token of a meta request has over 32 bytes.
     case opaqueTooLong
-    /// Nobody served the key for as long as a request waits.
+    /// No node served the key before the request timed out.
     case noPrimary
-    /// The node that was asked is gone: nobody knows what it did.
+    /// The node that received the request is gone, so the outcome is unknown.
     case nodeLost
     /// The client closed its side of the connection while the write was overdue.
     case abandoned
@@ -105,7 +105,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case authenticationFailure
     /// A login with a value over 16,384 bytes.
     case loginTooLong
-    /// flush_all with a delay from a client that has only a part of the items.
+    /// flush_all with a delay from a client that may flush only a part of the items, because there are tenants.
     case flushDelayNotAllowed
     /// refresh_certs found files that cannot be used.
     case certificatesKept
@@ -174,7 +174,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         }
     }
 
-    /// What a binary client is told.
+    /// The equivalent status in the binary protocol.
     public var binaryStatus: BinaryStatus {
         switch self {
         case .unknownCommand: .unknownCommand

@@ -1,5 +1,5 @@
-/// What a protocol's parser found at the front: as `ParseStep`, but that the request is where the parser was told to
-/// write it. It is large, and copying it from call to call took longer than reading it.
+/// Like `ParseStep`, but without the request, which the parser writes to an `inout` parameter. A request is large, and
+/// copying it between calls would take longer than parsing it.
 enum ParseOutcome {
     case needMore(hint: Int)
     case accepted(consumed: Int)
@@ -9,7 +9,7 @@ enum ParseOutcome {
     case close
 }
 
-/// Where requests begin in what a client sends: what the parsers of the protocols know beyond the request at the front.
+/// The framing state that the parsers of all protocols keep between calls.
 struct Framing: Sendable {
     /// The largest item, in bytes, with memcached's overhead.
     let itemBytesMax: Int
@@ -35,13 +35,13 @@ struct Framing: Sendable {
         return .close
     }
 
-    /// Answers and goes on `skipped` bytes behind those that are consumed.
+    /// Refuses the request, and skips `skipped` bytes after the consumed ones.
     mutating func refuse(_ refusal: Refusal, consumed: Int, skipping skipped: Int) -> ParseOutcome {
         swallowCount = skipped
         return .refused(refusal, consumed: consumed)
     }
 
-    /// Answers, for the last time.
+    /// Refuses the request, and closes the connection after the error.
     mutating func refuseAndClose(_ refusal: Refusal, consumed: Int) -> ParseOutcome {
         isClosed = true
         var last = refusal

@@ -46,10 +46,10 @@ struct LineCursor {
         return Token(start: start, end: position)
     }
 
-    /// Where the next space is, or the line's end: eight bytes at a time, for most of a request are keys.
+    /// The offset of the next space, or of the line's end. It tests eight bytes at a time, since keys dominate a line.
     ///
-    /// A byte that is a space is the lowest one that the subtraction borrows from. What lies behind the line's end but
-    /// within the bytes may be looked at, not found.
+    /// The first space is the lowest byte at which the subtraction borrows. Bytes past the line's end but within the
+    /// buffer may be read, but never count as a match.
     @inlinable @inline(__always)
     func nextSpace(from start: Int) -> Int {
         var index = start

@@ -1,4 +1,4 @@
-/// What a text client may say before it is let in: who it is, and a little more.
+/// What a text client may send before it is authenticated: a login, and a few other commands.
 ///
 /// A login is a `set` that stores nothing. memcached has user and password in the value, with a space between them (its
 /// doc/protocol.txt, "Authentication"); hosted caches have the user in the place of the key. Flags and expiry may be anything.
@@ -6,9 +6,9 @@ package enum LoginLine: Hashable {
     /// The longest value of a login, in bytes; memcached's.
     package static let valueBytesMax = 16_384
 
-    /// The line or the value has not come whole.
+    /// The line or the value is incomplete.
     case needMore
-    /// Key and value are where they stand in the bytes.
+    /// Key and value are ranges of the input.
     case login(key: Range<Int>, value: Range<Int>, consumed: Int)
     case version(consumed: Int)
     case quit
@@ -25,7 +25,7 @@ package enum LoginLine: Hashable {
         }
         let consumed = end + 1
         var line = LineCursor(bytes, from: 0, to: end > 0 && bytes[end - 1] == 0x0d ? end - 1 : end)
-        // A page in a browser may have a form sent here.
+        // A web page could make a browser send an HTTP request to this port.
         if let last = line.last, line.starts(last, "HTTP/") {
             self = .close
             return
@@ -53,8 +53,8 @@ package enum LoginLine: Hashable {
     }
 }
 
-/// What the binary protocol's `authenticate` carries, by SASL's mechanism PLAIN (RFC 4616): nothing or whom to act as, who asks,
-/// and a password, with a NUL between them.
+/// The payload of a binary `authenticate` with SASL PLAIN (RFC 4616): an optional authorization identity, the user name
+/// and the password, separated by NUL bytes.
 package struct PlainLogin: Hashable {
     package var name: String
     package var password: [UInt8]

@@ -65,9 +65,9 @@ enum MetaRequests {
         func contains(_ letter: Unicode.Scalar) -> Bool { bits & 1 &<< UInt64(letter.value &- 65) != 0 }
     }
 
-    /// What the flags of a request come to, besides what goes into the request at once.
+    /// The parsed flags, apart from those that are written directly into the request.
     private struct Flags {
-        /// Those that came.
+        /// The flag letters that were present.
         var letters = Letters()
         /// The letter behind `M`.
         var mode: UInt8 = 0
@@ -93,11 +93,11 @@ enum MetaRequests {
         request.keyCount = 1
     }
 
-    /// Reads key and flags: numbers go to where the request has them. `tokenCount` is how many tokens there were before
-    /// the flags.
+    /// Parses the key and the flags, and writes numeric arguments into the request. `tokenCount` is the number of
+    /// tokens before the flags.
     ///
-    /// Nil where a flag begins with what is neither letter nor digit: that is found before all else, and for `ms`
-    /// before its block is known.
+    /// Returns nil if a flag begins with neither a letter nor a digit. That error takes precedence over all others, and
+    /// for `ms` it is detected before the data block is known.
     @inline(__always)
     private static func readFlags(
         _ line: inout LineCursor,
@@ -164,8 +164,8 @@ enum MetaRequests {
 
     /// Reads the argument of a flag that changes something; false if there is no such flag.
     ///
-    /// What is wrong with an argument is remembered, the last of them wins, and those of `F` only count where there is
-    /// no other.
+    /// An invalid argument is recorded in `flags.error`. The last error wins, except that one in `F` never replaces
+    /// another.
     private static func readArgument(
         _ letter: UInt8,
         _ token: LineCursor.Token,
@@ -267,7 +267,7 @@ enum MetaRequests {
         if request.parameters.options.contains(.encodesKey) {
             keyLength = Base64Key.decodedCount(request.key(in: line.line)) ?? keyLength
         }
-        // A store that replaces is refused with the value that it meant to replace, whatever its mode.
+        // In every mode, refusing an item as too large also removes the old value.
         if framing.isTooLarge(keyLength: keyLength, valueLength: valueLength) {
             framing.swallowCount = valueLength &+ 2
             request.quiet = false
@@ -352,7 +352,7 @@ enum MetaRequests {
         return .accepted(consumed: consumed)
     }
 
-    /// Of its flags only `b` means something, and only as the first. No other is wrong, as long as it begins like one.
+    /// Parses `me`. Only `b` has an effect, as the first flag. Others are ignored if their first byte is valid.
     private static func parseDebug(_ line: inout LineCursor, _ request: inout Request, consumed: Int) -> ParseOutcome {
         guard let key = line.next(), key.count <= ProtocolLimits.keyBytesMax else {
             return refuse(.badCommandLine, consumed: consumed)

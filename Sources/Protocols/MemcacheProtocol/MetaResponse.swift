@@ -8,7 +8,7 @@ public enum MetaCode: UInt8, Sendable, CaseIterable {
     case miss
     case notFound
     case notStored
-    /// The CAS unique is another.
+    /// The CAS unique does not match.
     case exists
     /// The answer to mn.
     case noop
@@ -26,8 +26,8 @@ public enum MetaCode: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// Writes the pieces of meta answers: a code, what the client wants to be told, meta flags, the line end, perhaps a value
-/// and another line end.
+/// Writes the parts of a meta reply: a code, the requested flags, the meta flags and the line end, optionally followed
+/// by a value and another line end.
 public enum MetaResponse {
     @inlinable
     public static func code(_ code: MetaCode, to buffer: inout ByteBuffer) {
@@ -113,7 +113,7 @@ public enum MetaResponse {
         if isWinner { buffer.append(" W") }
     }
 
-    /// The whole answer to me. `secondsLeft` is nil for never.
+    /// Writes the whole reply to `me`. `secondsLeft` is nil if the item never expires.
     public static func debug(
         key: UnsafeRawBufferPointer,
         isEncoded: Bool,

@@ -18,13 +18,13 @@ public enum ParseStep: Sendable {
     case close
 }
 
-/// Why a request is refused before anything was looked up, and how that is said.
+/// Why a request is refused before any lookup, and how the error is reported.
 public struct Refusal: Sendable, Hashable {
     public var error: ErrorReply
-    /// `noreply`: nothing is said.
+    /// `noreply`: the error is not sent.
     public var quiet: Bool
     public var style: ReplyStyle
-    /// The framing is lost, or may be: the connection ends behind the answer.
+    /// The framing may be lost, so the connection closes after the reply.
     public var closes: Bool
 
     @inlinable

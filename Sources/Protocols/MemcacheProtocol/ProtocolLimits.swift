@@ -27,7 +27,7 @@ public enum ProtocolLimits {
     /// The largest length that a storage command may declare: with its line end it still fits 31 bits.
     public static let valueBytesMax = 2_147_483_645
 
-    /// From here on an expiry is a date and no longer a number of seconds ahead: 30 days.
+    /// The largest relative expiry: 30 days. Larger values are Unix times.
     public static let relativeExptimeSecondsMax: Int64 = 2_592_000
 
     /// The smallest memory limit that `cache_memlimit` takes, in megabytes.

@@ -2,7 +2,7 @@
 ///
 /// Flat, since it stays with each request that waits for another node.
 public struct ReplyStyle: Sendable, Hashable {
-    /// The tongues of the client port.
+    /// The protocols of the client port.
     public enum Language: UInt8, Sendable, CaseIterable {
         case text
         case meta
@@ -20,7 +20,7 @@ public struct ReplyStyle: Sendable, Hashable {
     public var opaqueOffset: UInt32 = 0
     /// The opaque number of a binary request, which its answer repeats.
     public var opaque: UInt32 = 0
-    /// What else a meta request wants to be told.
+    /// The other fields that a meta request wants returned.
     public var returns = MetaReturns()
 
     @inlinable
@@ -61,7 +61,7 @@ public struct MetaReturns: Sendable, Hashable {
         /// `l`: seconds since the last access.
         case idleSeconds
 
-        /// Whether a meta command tells this; it ignores the letters of the others.
+        /// Whether that meta command returns this flag. Other commands ignore its letter.
         @inline(__always)
         func isKnown(to command: Request.Command) -> Bool {
             switch self {

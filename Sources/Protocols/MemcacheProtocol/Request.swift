@@ -37,9 +37,9 @@ public struct Request: Sendable {
         /// Its arguments are read by `CrawlerQuery`.
         case crawler
         case refreshCertificates
-        /// Meta get: a get that may also touch, create, and name one reader who makes the value anew.
+        /// Meta get: a get that may also touch or create the item, and select one client to recompute the value.
         case metaGet
-        /// Meta debug: what is known of an item, but for its value.
+        /// Meta debug: returns an item's metadata without its value.
         case metaDebug
         /// Answered when all earlier requests of the connection have ended.
         case noop
@@ -47,15 +47,15 @@ public struct Request: Sendable {
         case configuration
         /// The mechanisms by which a binary client may log in.
         case mechanisms
-        /// A binary client's login; the mechanism stands where others have their key.
+        /// A binary client's login. The key field holds the SASL mechanism.
         case authenticate
         /// Its arguments are read by `WatchQuery`.
         case watch
     }
 
     public var command: Command
-    /// What may stay unsaid, by the protocol: all of it after `noreply`, which get, gets, gat, gats, version and stats
-    /// do not know; the nominal answer after meta's `q` and binary's quiet opcodes.
+    /// Suppresses replies. `noreply` suppresses all, but does not apply to get, gets, gat, gats, version and stats.
+    /// Meta's `q` and the quiet binary opcodes suppress only the nominal reply.
     public var quiet = false
     /// Where the key starts; of several, the first.
     @Short public var keyOffset = 0
@@ -79,7 +79,7 @@ public struct Request: Sendable {
     public var unique: UInt64 = 0
     /// The number of incr and decr, the level of verbosity, the megabytes of cache_memlimit.
     public var delta: UInt64 = 0
-    /// What is demanded beyond the command.
+    /// Options and arguments beyond the basic command.
     public var parameters = OperationParameters()
     /// How the client wants to be answered.
     public var style = ReplyStyle()
@@ -117,7 +117,7 @@ public struct Request: Sendable {
         UnsafeRawBufferPointer(rebasing: bytes[keyOffset..<keysEnd])
     }
 
-    /// What the client of a store too large is told. Its `quiet` is that of the error.
+    /// The error for a store whose item is too large. The request's `quiet` applies to it.
     public var refusal: Refusal { Refusal(.objectTooLarge, quiet: quiet, style: style) }
 }
 

@@ -143,8 +143,8 @@ public struct RequestParser: Sendable {
         framing = Framing(itemBytesMax: framing.itemBytesMax)
     }
 
-    /// Counts the bytes before the newline, whether it has come or not, so that a line closes the connection or does
-    /// not however it arrived.
+    /// Counts the bytes before the newline even if that has not arrived yet, so that the result does not depend on how
+    /// the input was split.
     private func isLineTooLong(_ bytes: UnsafeRawBufferPointer, lineCount: Int) -> Bool {
         if lineCount <= ProtocolLimits.lineBytesMax { return false }
         if lineCount > keysLineBytesMax { return true }

@@ -127,7 +127,7 @@ enum TextRequests {
         return .accepted(consumed: consumed)
     }
 
-    /// The older way to ask for the members: a get of a key that is none.
+    /// The older form of auto-discovery: a get of a reserved key.
     private static func nameConfiguration(_ request: inout Request, _ key: LineCursor.Token, _ line: LineCursor) {
         guard request.keyCount == 1, line.equals(key, ProtocolLimits.configurationKey) else { return }
         switch request.command {

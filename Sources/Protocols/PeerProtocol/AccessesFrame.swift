@@ -1,9 +1,9 @@
 package import ClusterCore
 
-/// Hashes of keys that were read at their primary, told to a node that has replicas of their slices: access hints.
+/// Access hints: the hashes of keys that were read, sent to another node that stores their slices.
 ///
-/// A replica sees writes only; told of the reads, it evicts what the primary evicts. One-way: nothing answers a hint and
-/// nothing waits for one, so a lost one costs nothing but a little of the replica's judgement.
+/// With hints, a replica that sees only writes evicts the same items as its primary. Hints get no response and nothing
+/// waits for them, so a lost one only makes eviction slightly less accurate.
 package struct AccessesFrame {
     /// Hashes in one frame, at most: 8 KiB, so that nothing behind it on the connection waits long.
     package static let countMax = 1024

@@ -1,17 +1,17 @@
 package import ClusterCore
 package import Encryption
 
-/// What the control planes of nodes say to each other.
+/// The messages between the control planes of nodes.
 package enum ControlMessage: Hashable, Sendable {
-    /// What the sender tells of itself, now and then.
+    /// The sender's periodic status report.
     case report(NodeReport)
     /// A message of the cluster log. The stamp is in the frame's fields.
     case log([UInt8], stamp: [UInt8] = [])
-    /// The sender is about to stop: nothing is given to it any more.
+    /// The sender is about to stop, and must get no more slices.
     case stopping
-    /// An operator's word for the receiver, given at another node, and whose it is.
+    /// An admin request that is forwarded to the receiver. `by` identifies the operator.
     case order(id: UInt64, NodeOrder, by: String = "")
-    /// What came of it; an empty text is success.
+    /// The result of that request; an empty `refusal` means success.
     case orderReply(id: UInt64, refusal: String)
     /// The sender's cluster keys. Travels on encrypted connections only.
     case keyRing(KeyRing)
@@ -19,11 +19,11 @@ package enum ControlMessage: Hashable, Sendable {
     /// a doctor check.
     case doctorCheck(number: UInt64, round: UInt8)
     case doctorReply(DoctorReply)
-    /// Asks the primary of slices that the sender has replicas of to let it answer reads, and tells how far it knows
-    /// the log.
+    /// Requests a read permit from the primary of slices that the sender replicates, and reports the sender's applied
+    /// log index.
     case readRequest(ReadRequest)
     case readPermit(ReadPermit)
-    /// What somebody asks of the receiver's admin port by way of the sender: path and query of a GET.
+    /// A GET request that is forwarded to the receiver's admin port. `target` is its path and query.
     case question(id: UInt64, target: String)
     case answer(id: UInt64, PeerAnswer)
     case healthProbe(HealthProbe)
@@ -32,7 +32,7 @@ package enum ControlMessage: Hashable, Sendable {
 
 /// What an admin port answered.
 package struct PeerAnswer: Hashable, Sendable {
-    /// As HTTP has it.
+    /// The HTTP status code.
     package var status: UInt16
     package var body: [UInt8]
 
@@ -42,9 +42,9 @@ package struct PeerAnswer: Hashable, Sendable {
     }
 }
 
-/// A replica's request to answer reads for a while.
+/// A replica's request for a read permit.
 package struct ReadRequest: Hashable, Sendable {
-    /// The sender's clock, from which on the permit lasts; nil where it wants none, and only tells how far it knows the log.
+    /// The start of the permit, by the sender's clock; nil if the sender only reports its applied index.
     package var askedAt: Instant?
     /// Up to here the sender has applied the log, in the branch with that id.
     package var appliedIndex: UInt64
@@ -68,13 +68,13 @@ package struct ReadRequest: Hashable, Sendable {
     }
 }
 
-/// A primary's word that a replica may answer reads in its place.
+/// A primary's permission for a replica to serve reads.
 package struct ReadPermit: Hashable, Sendable {
-    /// As the replica said it.
+    /// Echoed from the request.
     package var askedAt: Instant
     /// All replicas have what the primary wrote with an earlier version.
     package var settledVersion: UInt64
-    /// The primary's wall clock, in milliseconds since 1970: what had expired there was seen to.
+    /// The primary's time in Unix milliseconds. A replica must not serve items that may have expired by that clock.
     package var unixMilliseconds: UInt64
 
     package init(askedAt: Instant, settledVersion: UInt64, unixMilliseconds: UInt64) {
@@ -97,14 +97,14 @@ package struct ReadPermit: Hashable, Sendable {
 /// What an operator can ask of one node.
 package enum NodeOrder: UInt8, Hashable, Sendable {
     case drain = 1
-    /// Also where too few nodes remain for all replicas.
+    /// Drains even if too few nodes remain for all replicas.
     case drainByForce = 2
     case undrain = 3
-    /// Removals from the ring wait no longer.
+    /// Ends a rebalance pause.
     case resumeRebalancing = 4
 }
 
-/// What tells one drain from all others, and how it stands.
+/// The identity and state of a drain.
 package struct DrainStamp: Hashable, Sendable {
     /// All but `running` are final.
     package enum State: UInt8, Sendable {
@@ -114,7 +114,7 @@ package struct DrainStamp: Hashable, Sendable {
         case cancelled
     }
 
-    /// Bytes of `by` that travel; what is longer is cut.
+    /// `by` is truncated to this many bytes on the wire.
     package static let byBytesMax = 120
 
     /// Drawn by the node that is drained.
@@ -152,7 +152,7 @@ package struct DrainStamp: Hashable, Sendable {
 }
 
 extension String {
-    /// At most so many bytes of it, and still text.
+    /// Truncates to at most `count` bytes of valid UTF-8.
     fileprivate func cut(toBytes count: Int) -> String {
         var text = self
         while text.utf8.count > count { text.unicodeScalars.removeLast() }
@@ -160,12 +160,12 @@ extension String {
     }
 }
 
-/// What a node tells the others about itself, so that any of them can answer an operator.
+/// A node's status, which it sends to all members so that any of them can answer admin requests.
 package struct NodeReport: Hashable, Sendable {
     /// Slices that it is the primary of, and slices of which it has an in-sync replica, those included.
     package var primaries: UInt32 = 0
     package var storedSlices: UInt32 = 0
-    /// Of the slices that it is the primary of: as the ring wants them, on their way there, under-replicated.
+    /// Of the slices for which it is primary: those placed as desired, rebalancing, and under-replicated.
     package var settled: UInt32 = 0
     package var moving: UInt32 = 0
     package var underReplicated: UInt32 = 0
@@ -173,15 +173,15 @@ package struct NodeReport: Hashable, Sendable {
     package var items: UInt64 = 0
     /// In memory only.
     package var bytes: UInt64 = 0
-    /// A drain: slices that it was engaged in at the start, and is still; bytes that have moved. 0 in all: none.
+    /// Drain progress: the node's slices at the start, those that remain, and the bytes moved. All 0 without a drain.
     package var drainTotal: UInt32 = 0
     package var drainLeft: UInt32 = 0
     package var sentBytes: UInt64 = 0
-    /// The node's disk does not keep the cluster log any more.
+    /// The node can no longer persist the cluster log.
     package var hasDiskFailed = false
-    /// It may answer reads from its replicas. Of a node that has said nothing yet that is assumed.
+    /// Whether it may serve replica reads. This is assumed until the node has reported.
     package var readsReplicas = true
-    /// Why a drain does not go on; empty where it does.
+    /// Why a drain is blocked; empty if it is not.
     package var blocked = ""
     /// Its last drain; nil where it has had none.
     package var drain: DrainStamp?
@@ -205,7 +205,7 @@ package struct NodeReport: Hashable, Sendable {
     /// Of its items in memory and on disk.
     package var storedBytes: UInt64 { bytes &+ UInt64(clamping: diskTier?.liveBytes ?? 0) }
 
-    /// Bytes of `blocked` that travel; what is longer is cut.
+    /// `blocked` is truncated to this many bytes on the wire.
     package static let blockedBytesMax = 200
     /// The bits of the byte that says what follows the text.
     private static let partBits: (cacheAside: UInt8, diskTier: UInt8, relaying: UInt8) = (1, 2, 128)
@@ -380,7 +380,7 @@ extension ControlMessage {
         }
     }
 
-    /// Lists and texts.
+    /// Appends what follows the frame's fields: lists and strings.
     private func appendRest(to buffer: inout ByteBuffer) {
         switch self {
         case .report(let report): report.appendText(to: &buffer)

@@ -1,7 +1,7 @@
 public import ClusterCore
 package import SliceTable
 
-/// An item as it travels: everything that a replica must know of it.
+/// An item on the wire, with everything that a replica needs.
 public struct WireItem {
     public var version: UInt64
     /// The CAS unique: any number, since clients may choose it; mostly the version of the last change of the value.
@@ -71,8 +71,8 @@ public struct WireItem {
     }
 }
 
-/// What became of a write, or of a read that named a winner, that another node had asked for: whoever is the primary when it
-/// is asked for again must know.
+/// The outcome of a forwarded write, or of a read that selected a winner. It is replicated, so that any later primary
+/// can answer a retry.
 public struct CarriedOut: Hashable, Sendable {
     /// See `RequestFrame`; not 0.
     public var requestID: UInt64
@@ -98,7 +98,7 @@ public struct CarriedOut: Hashable, Sendable {
         buffer.appendInteger(unique)
     }
 
-    /// Nil where only the request id stands there, and is 0.
+    /// Nil if the request id is 0, in which case no other fields follow.
     @inlinable
     public init?(_ reader: inout ByteReader) throws(MalformedBytes) {
         requestID = try reader.integer()
@@ -112,13 +112,13 @@ public struct CarriedOut: Hashable, Sendable {
 
 /// The coordinator of a write, to which a replica may respond in the primary's place.
 package struct Requester: Hashable, Sendable {
-    /// Where the cluster log's table has the node that asked.
+    /// The coordinator's slot in the cluster log's table.
     package var slot: NodeSlot
-    /// Tells its generation from others that have had that place.
+    /// Distinguishes its generation from others that have had that slot.
     package var tag: UInt32
-    /// The worker there, counted from 1.
+    /// The coordinator's worker, counted from 1.
     package var worker: UInt8
-    /// The request's number there.
+    /// The request's id at that worker.
     package var id: UInt64
 
     package init(slot: NodeSlot, tag: UInt32, worker: UInt8, id: UInt64) {
@@ -144,7 +144,7 @@ package struct Requester: Hashable, Sendable {
         buffer.appendInteger(id)
     }
 
-    /// Nil where only the worker stands there, and is 0.
+    /// Nil if the worker is 0, in which case no other fields follow.
     init?(_ reader: inout ByteReader) throws(MalformedBytes) {
         worker = try reader.integer()
         if worker == 0 { return nil }
@@ -178,13 +178,13 @@ package struct EntryFrame {
         /// The last entry of the stream: its sender has released the slice to the replica, in an epoch. From cluster
         /// version 3 on it ends with the slice's recent writes.
         case handOff = 8
-        /// The log has dropped the replica, with an entry.
+        /// The log has removed the replica. The payload is a log index.
         case dismiss = 9
-        /// A write that left an item its value: the version before it, then the item without value.
+        /// A write that kept the item's value. The payload is the previous version, then the item without its value.
         case altered = 10
-        /// What one tenant had at a version is gone: the version, then the tenant's number.
+        /// A flush of one tenant. The payload is the version, then the tenant's number.
         case flushTenant = 12
-        /// Nothing. Somebody waits to hear what the replica has.
+        /// Requests an acknowledgement. At the end of a resync it may also carry the deadline of a delayed flush.
         case inquiry = 11
         /// The reply to a `pull`: a `ResyncPart`. From cluster version 2 on.
         case part = 13
@@ -193,18 +193,18 @@ package struct EntryFrame {
     package var slice: Int
     package var stream: UInt64
     package var sequence: UInt64
-    /// What the primary had before this entry.
+    /// The primary's watermark before this entry.
     package var watermark: StreamWatermark
-    /// Of a write that another node had asked for.
+    /// The outcome of a forwarded write.
     package var request: CarriedOut?
-    /// Whom the replica answers as soon as it has the write.
+    /// The coordinator to which the replica replies once it has the write.
     package var requester: Requester?
     package var kind: Kind
     /// The primary is adding a replica, which may lack this entry when the log adds it. From cluster version 2 on.
     package var isTentative: Bool
     package var payload: UnsafeRawBufferPointer
 
-    /// Beside the kind.
+    /// Stored in the same byte as the kind.
     private static var tentativeBit: UInt8 { 0x80 }
 
     /// Starts an entry; the caller appends the payload and calls `Frame.end`.

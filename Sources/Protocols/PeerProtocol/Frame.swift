@@ -2,20 +2,19 @@ public import ClusterCore
 
 // Frames between nodes.
 //
-// Every TCP connection between two nodes carries frames: four bytes of length (of what follows), one byte of type, the
-// body. That begins with its *fields*, which have a byte of length of their own; behind them stand keys, values and lists.
-// A later version may have more fields: who does not know them passes over them. Integers are little-endian. A frame
-// longer than `Frame.bodyBytesMax`, of unknown type, or with a body that does not fit its type ends the connection: after
-// that nothing on it can be trusted. The first frame of a connection is a `hello`, which tells the versions of the
-// protocol that its sender speaks: two nodes understand each other where they have one in common, the later one if there are
-// several.
+// Every TCP connection between two nodes carries frames: a four-byte length of what follows, a type byte, and the body.
+// The body starts with its *fields*, which have their own length byte, followed by keys, values and lists. A later
+// version may add fields, which older readers skip. Integers are little-endian. A frame that exceeds
+// `Frame.bodyBytesMax`, has an unknown type or has a malformed body closes the connection, because nothing after it can
+// be trusted. The first frame is a `hello` with the protocol versions that its sender supports. Two nodes need a
+// version in common, and use the newest such version.
 //
 // Four families share the connections: requests and responses (a coordinator and a primary), streams of slices with their
 // offers, entries and acknowledgements (a primary and its replicas, in order), control (the cluster log, reports,
 // orders), and access hints (a primary to its replicas, and back, which may be lost).
 //
-// What every forwarded request passes is public and inlinable: of a `package` type, even comparing two cases is a call through
-// a witness table in another module.
+// Code on the path of forwarded requests is public and inlinable. With a `package` type, even comparing two cases from
+// another module is a call through a witness table.
 
 /// What every frame begins with.
 public enum Frame {
@@ -23,7 +22,7 @@ public enum Frame {
     @inlinable public static var headerBytes: Int { 5 }
     /// The longest body, in bytes: an item of the largest size with room for its key and fields.
     @inlinable public static var bodyBytesMax: Int { 129 * 1024 * 1024 }
-    /// The newest version of this protocol that a node speaks, said in `hello`.
+    /// The newest protocol version that this node supports, as sent in `hello`.
     package static let version: UInt16 = ClusterVersion.newest.peerProtocol
     /// The oldest, which gateways of release 0.3 speak.
     package static let oldestVersion: UInt16 = 15
@@ -127,7 +126,7 @@ public enum Frame {
     }
 }
 
-/// The first frame of a connection: who calls, and for what.
+/// The first frame of a connection. It identifies the sender and the connection's purpose.
 package struct Hello: Hashable, Sendable {
     /// What a connection carries.
     package enum Lane: UInt8, Sendable {
@@ -148,11 +147,11 @@ package struct Hello: Hashable, Sendable {
         case probe = 6
     }
 
-    /// The offer, or the consent, to use the connection for what either side has to say.
+    /// An offer, or its acceptance, to use the connection for the requests of both sides.
     package struct Sharing: Hashable, Sendable {
-        /// From 1, rises with each hello of the sender's thread: of two connections the one with the greater is the later one.
+        /// Starts at 1 and rises with each hello of the sending thread, so the newer connection has the higher one.
         package var serial: UInt64
-        /// Whom the sender takes the other side for.
+        /// The node and generation that the sender expects at the other end.
         package var addressee: NodeGeneration
 
         package init(serial: UInt64, addressee: NodeGeneration) {
@@ -167,10 +166,10 @@ package struct Hello: Hashable, Sendable {
     package var clusterName: String
     package var node: NodeID
     package var generation: UInt64
-    /// Which of the caller's threads this is, from 0 for each kind of lane.
+    /// The lane, and then the index of the sending thread, counted from 0 for each lane.
     package var lane: Lane
     package var worker: UInt8
-    /// A node that does not know this field passes over it, and so does not consent.
+    /// A node that does not know this field skips it, and thereby declines the offer.
     package var sharing: Sharing?
     /// The protocol versions that the sender accepts.
     package var versions = Frame.oldestVersion...Frame.version
@@ -189,7 +188,7 @@ package struct Hello: Hashable, Sendable {
     /// Which of a node's workers takes a gateway's link. It is the same for each link of one caller.
     package func gatewayWorker(of count: Int) -> Int { Int((node.low &+ UInt64(worker)) % UInt64(count)) }
 
-    /// Who says it.
+    /// The sender's node id and generation.
     package var nodeGeneration: NodeGeneration { NodeGeneration(node: node, generation: generation) }
 
     package init(clusterName: String, node: NodeID, generation: UInt64, lane: Lane, worker: UInt8) {
@@ -224,7 +223,7 @@ package struct Hello: Hashable, Sendable {
         Frame.end(start, in: &buffer)
     }
 
-    /// Malformed is also who speaks no version that this node does.
+    /// Also throws if the sender has no protocol version in common with this node.
     package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         var reader = ByteReader(body)
         var fields = try reader.fields()
@@ -253,14 +252,14 @@ package struct Hello: Hashable, Sendable {
 }
 
 extension ByteReader {
-    /// The fields of a frame, at its body's beginning; this reader goes on behind them. Those that are not read are a later
-    /// version's.
+    /// Returns a reader for the fields at the start of a frame's body, and advances past them. Fields that the caller
+    /// leaves unread belong to a later version.
     @inlinable
     public mutating func fields() throws(MalformedBytes) -> ByteReader {
         ByteReader(try bytes(Int(try integer(UInt8.self))))
     }
 
-    /// Reads what stands behind the fields of a frame, whatever these are.
+    /// Creates a reader for what follows a frame's fields.
     package init(behindFieldsOf body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         self.init(body)
         _ = try fields()

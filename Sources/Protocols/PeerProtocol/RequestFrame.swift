@@ -2,7 +2,7 @@ public import ClusterCore
 
 /// A request that one node forwards to another: a coordinator to the slice's primary.
 ///
-/// `exptime` travels as the client gave it, so that the primary's clock alone turns it into a moment.
+/// `exptime` is sent as the client gave it, so that only the primary's clock converts it to an absolute time.
 public struct RequestFrame {
     /// What the primary shall do. The values of stores and reads are those of the store's operations.
     public enum Verb: UInt8, Sendable, CaseIterable {
@@ -18,14 +18,14 @@ public struct RequestFrame {
         case decrement = 10
         case touch = 11
         case delete = 12
-        /// A `set` that was refused for its size: the old value goes.
+        /// Removes the old value after a `set` was refused as too large.
         case discard = 13
         /// Everything of the slices that the value names (`FlushList`), or of one tenant, whose prefix is the key; `exptime` is
         /// the delay as the client gave it.
         case flush = 14
-        /// A read that may also touch, create, and name one reader who makes the value anew, by `parameters`.
+        /// A read that, depending on `parameters`, may also touch or create the item, and select a winner.
         case metaGet = 15
-        /// What is known of an item, without a trace.
+        /// Returns an item's metadata without counting as an access.
         case inspect = 16
         /// The next part of a key listing; the value is a `ListingRequest`. From cluster version 2 on.
         case list = 17
@@ -36,14 +36,14 @@ public struct RequestFrame {
 
     /// The coordinator's number for it, echoed in the response.
     public var id: UInt64
-    /// Which of the coordinator's workers asks, counted from 1, where a replica may answer it in the primary's place;
-    /// 0: only the primary may.
+    /// The coordinator's worker, counted from 1, to which a replica may respond on the primary's behalf; 0 if only the
+    /// primary may respond.
     public var answerableTo: UInt8 = 0
     /// The epoch of the slice that the coordinator knows.
     public var epoch: UInt32
-    /// Names a request that primaries must know again, in all nodes and however often it is asked for; 0: none needs to.
+    /// Identifies the request cluster-wide and across retries, for deduplication; 0 if it needs none.
     public var requestID: UInt64 = 0
-    /// Where it may have been carried out already, how long ago it was asked for the first time, in milliseconds; else 0.
+    /// If the request may have been executed already, the time since its first attempt; otherwise 0.
     public var ageMilliseconds: UInt32 = 0
     /// Identifies the client's connection, whose own writes do not count as changes of a key; 0: unknown.
     public var writer: UInt32 = 0
@@ -100,11 +100,11 @@ public struct RequestFrame {
         }
     }
 
-    /// Whether a primary must know it again: it takes effect once, or who asks may have won, and must hear so.
+    /// Whether a primary must recognize its retries: it must apply only once, or a win may have to be reported again.
     @inlinable
     public var isRemembered: Bool { isCarriedOutOnce || verb == .metaGet }
 
-    /// Whether it changes nothing that a client could tell, but for a win; without a primary it is a miss.
+    /// Whether it has no visible effect other than selecting a winner. Without a primary it ends as a miss.
     @inlinable
     public var isRead: Bool {
         switch verb {
@@ -246,7 +246,7 @@ public struct RequestFrame {
     /// The key in an encoded frame of this node's own making.
     @inlinable
     public static func key(inFrame frame: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        // Its length stands behind id, who may be answered, epoch, request id, age, verb, flags, exptime, unique and delta.
+        // The key length follows id, answerableTo, epoch, request id, age, verb, flags, exptime, unique and delta.
         let length = Int(frame[Frame.fieldsOffset + 8 + 1 + 4 + 8 + 4 + 1 + 4 + 8 + 8 + 8])
         let start = Frame.fieldsOffset + Int(frame[Frame.headerBytes])
         return UnsafeRawBufferPointer(rebasing: frame[start..<(start + length)])
@@ -305,7 +305,7 @@ public enum ReplyStatus: UInt8, Sendable {
     case unknown = 15
     /// A bound of the primary was reached; nothing took effect.
     case busy = 16
-    /// The request may have been carried out, so long ago that no primary knows.
+    /// The request may have been executed, but too long ago for the primary to have a record of it.
     case forgotten = 17
     /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
     case deferred = 18
@@ -328,7 +328,7 @@ public enum ReplyStatus: UInt8, Sendable {
     case changed = 26
 }
 
-/// What a primary answers, but for the value: the same between nodes, while replicas are waited for, and for the client.
+/// A primary's reply without the value. The same type is used between nodes, in pending replies and for clients.
 public struct ReplyHead: Sendable {
     public var status: ReplyStatus
     /// The counter's number, the length of what was stored, an epoch, a hit's validator or a miss's bound, by `status`.
@@ -387,7 +387,7 @@ public struct ResponseFrame {
         return try fields.integer()
     }
 
-    /// Beside the status: facts follow.
+    /// Set in the status byte if `ItemFacts` follow.
     @inlinable static var factsBit: UInt8 { 0x80 }
 
     @inlinable

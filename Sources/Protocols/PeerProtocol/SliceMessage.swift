@@ -12,7 +12,7 @@ package struct InventoryEntry: Hashable, Sendable {
     }
 }
 
-/// What two nodes say to each other about a slice beside its entries, on any connection.
+/// The messages about a slice other than stream entries. They may use any connection.
 package enum SliceMessage: Hashable, Sendable {
     /// The current or next primary offers its writes from a watermark on. A replica with the same watermark
     /// acknowledges it. Any other reports what it has: with `pull` if there is a `size`, otherwise with
@@ -24,9 +24,9 @@ package enum SliceMessage: Hashable, Sendable {
     case pull(slice: Int, stream: UInt64, PullRequest)
     /// A replica is going to compare its items, or its primary says that the comparison is over.
     case comparison(slice: Int, stream: UInt64, isOver: Bool)
-    /// The sender takes nothing from that stream of the receiver's.
+    /// The sender rejects that stream from the receiver.
     case refusal(slice: Int, stream: UInt64)
-    /// The sender sends nothing more on that stream of its own.
+    /// The sender has ended that stream of its own.
     case end(slice: Int, stream: UInt64)
 
     package var slice: Int {
