@@ -7,13 +7,13 @@ import Glibc
 /// and `evict` the only way in which it leaves the shard. The `EvictionPolicy` decides which pool is cleaned and what stays.
 /// Work is measured in *records*: each counts one, and one more for every `bytesPerRecord` of a live one.
 struct Cleaner: ~Copyable {
-    /// Segments that cleaning may use and writes may not: what it moves must go somewhere.
+    /// Free segments that writes may not use, because cleaning needs them for the items that it moves.
     static let reserve = 2
     /// Below this many free segments each write cleans a little.
     static let lowWater = 4
     /// How many records a write cleans then.
     static let stepRecords = 24
-    /// It passes at least so many times the bytes that it stores, so that cleaning stays ahead of writes of any size.
+    /// A write cleans at least this multiple of its own size, so that cleaning stays ahead of writes of any size.
     static let passedPerByte = 3
     /// How many records a write may consider for eviction without freeing a segment, before read items are evicted too.
     static let examinedMax = 4096
@@ -26,7 +26,7 @@ struct Cleaner: ~Copyable {
     private static let bytesPerRecord = 512
 
     private enum Purpose {
-        /// Its time has come: what was touched since moves on.
+        /// The segment has expired. Items whose expiry was extended are moved.
         case expired
         /// It is sparse: live items move, and keep their frequency.
         case compact
@@ -67,7 +67,7 @@ struct Cleaner: ~Copyable {
     private var victim: Victim?
     /// Records that were looked at since the start, fillers included.
     private(set) var visitedRecords: UInt64 = 0
-    /// Evictions that the other nodes of their slices have not heard of.
+    /// Evictions that have not been reported to the other nodes of their slices.
     var evictionLog = EvictionLog()
     /// While true, even small gaps are reclaimed before anything is evicted.
     var prefersCompaction = false
@@ -160,7 +160,7 @@ struct Cleaner: ~Copyable {
             // Compaction does not show that unread items are scarce.
             if current.purpose == .evict, !current.isOptional { examined += records }
             inVain += records
-            // What moves takes a segment before its own becomes free, so only a new maximum is progress.
+            // Moving items takes a segment before the victim is freed, so only a new maximum is progress.
             if items.segments.freeCount > best { (inVain, examined, best) = (0, 0, items.segments.freeCount) }
             if inVain > Self.effortMax + Self.examinedMax + items.segments.count * items.layout.segmentBytes
                 / Record.headerBytes
@@ -392,7 +392,7 @@ struct Cleaner: ~Copyable {
             for position in 0..<count {
                 let purpose = batch[position].hash == sparedHash ? .compact : current.purpose
                 switch items.segments.record(batch[position].location).kind {
-                // An earlier record of the batch has taken it along: the chunks of a value leave together.
+                // Freed with an earlier record of the batch, because a value's chunks are removed together.
                 case .filler: continue
                 case .chunk: cleanChunk(batch[position], purpose, sparesRead, &items, now)
                 case .item, .tombstone: cleanItem(batch[position], purpose, sparesRead, &items, now)
@@ -495,7 +495,7 @@ struct Cleaner: ~Copyable {
         return items.move(work.location, bytes: bytes, to: pool, expiry: head.expiry, now: now)
     }
 
-    // MARK: The exit
+    // MARK: Demotion and eviction
 
     /// Moves a live item out of memory: to the disk if that takes it.
     @inline(__always)
@@ -519,9 +519,9 @@ struct Cleaner: ~Copyable {
         return items.demote(slot, hash, prefersCompaction ? .resync : .write, mayLose: mayLose, now: now)
     }
 
-    /// Gives up a damaged disk record. Its item is evicted, unless another node may supply it.
+    /// Discards a damaged disk record. Its item is evicted, unless another node may supply it.
     ///
-    /// - Parameter isMissing: other nodes hear that an evicted item is missing here, and keep theirs.
+    /// - Parameter isMissing: reports an evicted item as missing here, so that other nodes keep theirs.
     mutating func discard(
         unreadable slot: SlotPointer,
         _ hash: UInt64,
@@ -536,10 +536,10 @@ struct Cleaner: ~Copyable {
         if isReported, isMissing { _ = evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion)) }
     }
 
-    /// Removes a live item for lack of room. What leaves the small pool is remembered for a while.
+    /// Removes a live item for lack of room. An item from the small pool leaves a ghost.
     ///
     /// - Parameters:
-    ///   - isRecorded: whether other nodes are to hear of it.
+    ///   - isRecorded: whether the eviction is reported to other nodes.
     ///   - followsPeer: another node has evicted it first.
     mutating func evict(
         _ slot: SlotPointer,

@@ -3,8 +3,8 @@ enum DecimalNumber {
     /// The longest text of a 64-bit number.
     static let digitsMax = 20
 
-    /// Reads a number as memcached does: blanks, perhaps a plus, digits, and nothing behind them but what a blank parts
-    /// from them. Nil for anything else, and above 2^64 - 1.
+    /// Parses a number as memcached does: optional whitespace, an optional plus, digits, and then whitespace or the
+    /// end. Nil for anything else, and above 2^64 - 1.
     static func parse(_ bytes: UnsafeRawBufferPointer) -> UInt64? {
         var index = 0
         while index < bytes.count, isBlank(bytes[index]) { index &+= 1 }

@@ -17,7 +17,7 @@ struct StubCounts: Sendable {
 struct ItemTable: ~Copyable {
     private let inPlace = InPlace()
     let layout: StoreLayout
-    /// Gives the hash of a key again, when a record is all that is known.
+    /// Recomputes a key's hash when only its record is known.
     let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64
     var rows: SliceRows
     var index: HashIndex
@@ -267,7 +267,7 @@ struct ItemTable: ~Copyable {
         rows[hash: hash].pointee.tombstones &+= 1
     }
 
-    /// An item takes other bytes than before.
+    /// Updates the totals after an item's size has changed.
     @inline(__always)
     mutating func resize(_ hash: UInt64, _ key: UnsafeRawBufferPointer, to bytes: Int, from oldBytes: Int) {
         count(hash, key, items: 0, bytes: bytes &- oldBytes)

@@ -9,7 +9,7 @@ struct ValueSource {
     let dictionaries: UnsafePointer<UnsafeRawBufferPointer>
 }
 
-/// A borrowed look at a value: one run of bytes, or a record of a shard that is in chunks or compressed.
+/// A borrowed view of a value: contiguous bytes, or a shard's record that is chunked or compressed.
 public struct ItemValue {
     /// In bytes, without compression.
     public let count: Int

@@ -1,7 +1,7 @@
 public import ClusterCore
 
-/// A borrowed look at one item: its bytes lie in the shard, or in a message, and are valid until the next mutation of
-/// whoever owns them. Reads (`find`, `look`, `peek`, `scan`) are no mutations.
+/// A borrowed view of one item. Its bytes are in a shard or a message, and are valid until their owner is next mutated.
+/// Reads (`find`, `look`, `peek`, `scan`) do not count as mutations.
 public struct ItemView {
     public var key: UnsafeRawBufferPointer
     /// Empty for a tombstone.
@@ -16,7 +16,7 @@ public struct ItemView {
     public var unique: UInt64
     /// The hash of the key.
     public var hash: UInt64
-    /// The record's first eight bytes as they were before this read; of an item from elsewhere its meta flags alone.
+    /// The record's first eight bytes before this read. For an item from outside the shard, only its meta flags.
     @usableFromInline let head: UInt64
     /// Where the meta flags begin in it, and in a record's first word.
     @usableFromInline static var metaFlagsShift: UInt64 { 27 }
@@ -98,7 +98,7 @@ public struct ItemView {
     /// See `StoredKey`.
     public var tenant: UInt32 { isOnDisk ? UInt32(head >> 32) : StoredKey.tenant(of: key) }
 
-    // MARK: What a meta command tells beside
+    // MARK: Metadata for meta commands
 
     // Inlined, as the next: every meta get looks at them.
     @inlinable
@@ -106,18 +106,18 @@ public struct ItemView {
         MetaFlags(rawValue: UInt8(truncatingIfNeeded: head &>> Self.metaFlagsShift) & MetaFlags.all.rawValue)
     }
 
-    /// Whether the next meta get is told to make the value anew, whatever it asks for: the item is stale, and nobody was
-    /// told yet.
+    /// Whether the next meta get wins the right to recompute the value, regardless of its flags: the item is stale and
+    /// has no winner yet.
     @inlinable
     public var awaitsWinner: Bool { metaFlags.intersection([.stale, .won]) == .stale }
 
-    /// Whether the item was read since it was stored, before this read. False of an item from elsewhere.
+    /// Whether the item was read between its store and this read. False for an item from outside the shard.
     public var isFetched: Bool { UInt32(truncatingIfNeeded: head) & Record.fetchedBit != 0 }
 
     /// As `Record.lastAccess`.
     var lastAccess: UInt32 { UInt32(truncatingIfNeeded: head &>> 32) & Record.accessMask }
 
-    /// Seconds since the last access, before this read. The record keeps 24 bits of it: after 194 days it begins anew.
+    /// Seconds since the last access before this read. The record keeps 24 bits, so it wraps after 194 days.
     public func idleSeconds(now: Now) -> UInt32 {
         let seconds = (now.unixSeconds &- lastAccess) & Record.accessMask
         // The last reader may have read the clock slightly later than this caller.
@@ -126,7 +126,7 @@ public struct ItemView {
 
     private static let clockSlackSeconds: UInt32 = 3600
 
-    /// What there is to tell where the request changed nothing.
+    /// The metadata for the reply to a request that changed nothing.
     public func facts(now: Now) -> ItemFacts {
         var facts = ItemFacts(at: now)
         facts.expiryBefore = expiry

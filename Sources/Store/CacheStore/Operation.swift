@@ -16,7 +16,7 @@ public struct Operation {
         case decrement
         case touch
         case delete
-        /// A get that may also touch, create, and name one reader who makes the value anew, by `parameters`.
+        /// A get that, depending on `parameters`, may also touch or create the item, and select a winner.
         case metaGet
     }
 
@@ -38,9 +38,9 @@ public struct Operation {
     public var unique: UInt64
     /// By how much increment and decrement change the number.
     public var delta: UInt64
-    /// What is demanded beyond the kind. The expiries among them are not looked at here, but the two that follow.
+    /// Further options and arguments. Their expiry times are ignored in favour of the next two fields.
     public var parameters: OperationParameters
-    /// Absolute Unix seconds, 0 never, of an item that `parameters` create; 1, which has passed, where it is dead at once.
+    /// The expiry of an item that `parameters` create, in Unix seconds; 0 is never, and 1 is already expired.
     public var creationExpiry: UInt32
     /// Absolute Unix seconds: an item that expires before makes one reader the winner.
     public var recacheExpiry: UInt32
@@ -90,7 +90,7 @@ public enum Outcome {
     case stored(unique: UInt64, valueBytes: Int)
     /// A condition of add, replace, append or prepend failed, or the joined value was too large.
     case notStored
-    /// The item has another unique than was demanded.
+    /// The item's CAS unique does not match.
     case exists
     /// compareAndSet, increment, decrement, touch or delete found nothing.
     case notFound
@@ -108,7 +108,7 @@ public enum Outcome {
     case outOfMemory
 }
 
-/// What successors must be told after an operation.
+/// What must be replicated after an operation.
 public enum Change: Hashable, Sendable {
     /// Nothing.
     case none

@@ -48,7 +48,7 @@ struct Record {
         nonmutating set { raw.storeBytes(of: newValue, as: UInt32.self) }
     }
 
-    /// The first eight bytes: `word` and the last access, as a view takes them along.
+    /// The first eight bytes, which an `ItemView` copies: `word` and the last access.
     @inline(__always)
     var head: UInt64 { raw.loadUnaligned(as: UInt64.self) }
 

@@ -24,7 +24,7 @@ extension Shard {
         let row = items.rows[hash: operation.hash]
         let highest = max(row.pointee.newest, row.pointee.floor)
         items.rows.settle(row, now: now)
-        // What has the key: a live item, a tombstone, or nothing.
+        // The key's slot holds a live item or a tombstone, or does not exist.
         var slot = items.locate(operation.hash, operation.key)
         if let found = slot, items.isDead(items.record(found.pointee), operation.hash, now) {
             items.reap(found, operation.hash, now)
@@ -56,13 +56,13 @@ extension Shard {
 
     private typealias Decision = (outcome: Outcome, change: Change)
 
-    /// The moment of one operation on its way through `apply`.
+    /// The state of one operation during `apply`.
     private struct Attempt {
         var version: UInt64
         /// The CAS unique that a change of the content gives.
         var unique: UInt64
         var now: Now
-        /// Of the item or tombstone of the key.
+        /// The slot of the key's item or tombstone.
         var slot: SlotPointer?
 
         /// The slot of a live item.
@@ -97,7 +97,7 @@ extension Shard {
         )
     }
 
-    /// Adds a tombstone for a key of which another attempt may have left anything: its slot is looked up again.
+    /// Adds a tombstone after an earlier step may have invalidated the key's slot, which is therefore looked up again.
     private mutating func addTombstoneAfterAll(_ operation: Operation, _ attempt: Attempt) {
         var attempt = attempt
         attempt.slot = items.locate(operation.hash, operation.key)
@@ -147,7 +147,7 @@ extension Shard {
         if let refusal = refusal(operation) { return (refusal, .none) }
         switch (operation.kind, attempt.itemSlot) {
         case (.add, let slot?):
-            // Somebody wants it, and has not read it.
+            // A failed add counts as an access, but does not mark the item as fetched.
             raiseFrequency(slot, operation.hash)
             record(slot).noteAccess(attempt.now.unixSeconds, isRead: false)
             return (.notStored, .none)
@@ -161,7 +161,7 @@ extension Shard {
             if unique == 0 || unique > old.unique { return (.exists, .none) }
             if unique < old.unique {
                 guard operation.parameters.options.contains(.invalidates) else { return (.exists, .none) }
-                // Made from what has changed since: better than nothing, until somebody makes it anew.
+                // The value was computed from outdated data. Store it as stale until a client recomputes it.
                 let metaFlags = old.metaFlags.intersection(.won).union(.stale)
                 return storeUnlessRefused(operation, attempt, stale: (metaFlags, old.expiry))
             }
@@ -171,8 +171,7 @@ extension Shard {
         return storeUnlessRefused(operation, attempt)
     }
 
-    /// Makes an item where there is none, as the parameters demand. Returns what successors must be told; nil where there is
-    /// no room.
+    /// Creates a missing item as the parameters specify. Returns the change to replicate; nil if there is no room.
     private mutating func create(
         _ operation: Operation,
         _ attempt: Attempt,
@@ -245,12 +244,12 @@ extension Shard {
                 ? createCounter(operation, attempt) : (.notFound, .none)
         }
         let old = view(slot, operation.hash)
-        // memcached keeps what is larger in chunks, and counts in none of them.
+        // memcached stores larger values in chunks, and refuses incr and decr on those.
         let countableBytesMax = configuration.itemBytesMax / 2
         if old.value.count == 0 || old.value.count > countableBytesMax { return (.nonNumeric, .none) }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
         guard let before = old.value.withBytes({ DecimalNumber.parse($0) }) else { return (.nonNumeric, .none) }
-        // A number among so many blanks that it is in chunks or compressed is written anew.
+        // A number with so much padding that it is chunked or compressed is stored as a new record.
         let isWhole = old.value.whole != nil
         let number =
             if operation.kind == .increment {
@@ -276,7 +275,7 @@ extension Shard {
             let length = max(digitCount, textBytes)
             if let start = digits.baseAddress { memset(start + digitCount, 32, length - digitCount) }
             let value = UnsafeRawBufferPointer(rebasing: digits[..<length])
-            // A number that fits leaves the item what it was, meta flags included; one that grows is a new item.
+            // A number that fits into the old length keeps the item's meta flags. A longer one counts as a new item.
             let metaFlags = length > textBytes ? [] : old.metaFlags
             let state = ItemState(version: attempt.version, unique: unique, expiry: facts.expiry, metaFlags: metaFlags)
             if length == textBytes, isWhole, let slot = alter(slot, operation.hash, to: state, now: attempt.now) {
@@ -317,7 +316,7 @@ extension Shard {
 
     // MARK: Reads that change
 
-    /// An expiry that has passed, where what passed it is told of once more.
+    /// An expiry in the past, for the reply about an item that the request itself has expired.
     private static let passed: UInt32 = 1
 
     private mutating func touch(_ operation: Operation, _ attempt: Attempt) -> Decision {
@@ -330,7 +329,7 @@ extension Shard {
         noteRead(slot, record, operation.hash, attempt.now)
         let (before, unique, flags) = (record.version, record.unique, record.flags)
         if operation.isExpired {
-            // The value is answered once more: a copy outlives the item until the next mutation.
+            // The reply still includes the value, so a copy is kept until the next mutation.
             let outcome: Outcome =
                 returnsValue ? .hit(keep(view(slot, operation.hash))) : .touched(unique: unique, flags: flags)
             addTombstone(operation, attempt)
@@ -342,7 +341,7 @@ extension Shard {
             expiry: operation.expiry,
             metaFlags: record.metaFlags
         )
-        // Where there is no room for the change, a reader may miss.
+        // Without room for the change, a read reports a miss.
         guard let slot = alter(slot, operation.hash, to: state, now: attempt.now) else {
             return (returnsValue ? .miss : .outOfMemory, .none)
         }
@@ -377,12 +376,12 @@ extension Shard {
             expiry: facts.expiry,
             metaFlags: facts.isWinner ? item.metaFlags.union(.won) : item.metaFlags
         )
-        // A win that is not written down would be given again.
+        // Report a miss if the win cannot be recorded, or a second client would win too.
         guard let slot = alter(slot, operation.hash, to: state, now: attempt.now) else { return (.miss, .none) }
         return (.told(view(slot, operation.hash), facts), .altered(from: item.version))
     }
 
-    /// The reader who missed is the one to make the value: an empty item stands for it meanwhile.
+    /// Creates an empty placeholder item after a miss, and makes this client the winner.
     private mutating func createForReader(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let empty = UnsafeRawBufferPointer(start: nil, count: 0)
         let isFetched = !operation.parameters.options.contains(.leavesNoTrace)
@@ -405,7 +404,7 @@ extension Shard {
         return (.told(item, facts), change)
     }
 
-    /// Copies an item's bytes to where the next mutation finds and frees them.
+    /// Copies an item's bytes into `limbo`, which the next mutation frees.
     private mutating func keep(_ item: ItemView) -> ItemView {
         let bytes = UnsafeMutableRawBufferPointer.allocate(
             byteCount: max(1, item.key.count + item.value.count),
@@ -427,7 +426,7 @@ extension Shard {
     private mutating func remove(_ operation: Operation, _ attempt: Attempt) -> Decision {
         if let slot = attempt.itemSlot, !operation.parameters.options.isEmpty {
             if operation.isRefused(by: record(slot)) { return (.exists, .none) }
-            // Without room for what should stay, all of it goes.
+            // If there is no room for the stale or emptied item, it is deleted entirely.
             if let change = spare(operation, attempt, slot) { return (.deleted, change) }
             addTombstoneAfterAll(operation, attempt)
             return (.deleted, .removed)
@@ -437,7 +436,7 @@ extension Shard {
         return (outcome, .removed)
     }
 
-    /// A delete that leaves the item, marked stale or emptied. Nil where nothing is to stay, or can.
+    /// A delete that keeps the item, marked stale or emptied. Nil if the item should not or cannot be kept.
     private mutating func spare(_ operation: Operation, _ attempt: Attempt, _ slot: SlotPointer) -> Change? {
         let isInvalidating = operation.parameters.options.contains(.invalidates)
         if operation.isExpired { return nil }

@@ -1,29 +1,29 @@
 import ClusterCore
 
-// Several keys at once: their cache misses overlap where each is asked for before the first is needed.
+// Prefetching for batches: the cache misses of several keys overlap if all are prefetched before the first is used.
 extension Shard {
-    /// Asks for the header of the page of a hash: where its buckets are.
+    /// Prefetches the header of a hash's page, which locates its buckets.
     public func prefetchPage(hash: UInt64) { Prefetch.read(items.index.page(at: items.index.position(hash))) }
 
-    /// Asks for the bucket of a hash; best some time after `prefetchPage`.
+    /// Prefetches a hash's bucket. Best called some time after `prefetchPage`.
     public func prefetchIndex(hash: UInt64) {
         items.index.prefetch(hash)
     }
 
-    /// Asks for what a write of a hash reads beside its bucket: the slice's row, and the ghosts where there are any.
+    /// Prefetches what a write reads besides its bucket: the slice's row, and the ghosts if there are any.
     ///
-    /// - Parameter words: what the shard's owner reads beside it, a word for each slice.
+    /// - Parameter words: the caller's own table with one word per slice, which is prefetched too.
     public func prefetchWrite(hash: UInt64, words: UnsafePointer<UInt32>) {
         let local = Slice.index(of: hash) &- slices.lowerBound
         let row = items.rows[hash: hash]
         Prefetch.read(words + local)
         Prefetch.read(row)
-        // Most rows lie on two lines.
+        // Most rows span two cache lines.
         Prefetch.read(UnsafeRawPointer(row + 1) - 8)
         if items.counters.evictions > 0 { Prefetch.read(cleaner.ghosts.table.line(hash)) }
     }
 
-    /// Asks for the item of a hash; best some time after `prefetchIndex`.
+    /// Prefetches a hash's item. Best called some time after `prefetchIndex`.
     public func prefetchItem(hash: UInt64) {
         guard let slot = items.index.likelySlot(hash) else { return }
         let record = UnsafeRawPointer(items.record(slot).raw)

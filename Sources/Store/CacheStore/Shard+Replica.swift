@@ -34,18 +34,17 @@ extension Shard {
                 if item.frequency > 0 { raiseFrequency(item) }
                 return true
             }
-            // There was room where it was written, and there is none here.
+            // The primary had room for the item and this replica has none, so it counts as evicted.
             countEviction(ofUnplaced: item.hash)
         }
         if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
         return isDead
     }
 
-    /// Gives an item the state that it has at its primary; value and flags are those of version `from`, and `item` brings
-    /// none along.
+    /// Applies a metadata change from the primary. `item` has no value or flags; those of version `from` are kept.
     ///
-    /// Where this shard has another version of the key, or a tombstone, that goes without a trace: an old value must
-    /// never pass for the new one. So does what is expired or flushed here.
+    /// If this shard has another version of the key, or a tombstone, that is removed, so that an old value is never
+    /// mistaken for the new one. So is an item that is expired or flushed here.
     public mutating func alter(_ item: ItemView, from version: UInt64, now: Now) {
         releaseLimbo()
         let row = items.rows[hash: item.hash]
@@ -70,7 +69,7 @@ extension Shard {
         if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
     }
 
-    /// An item that comes from another node brings along how often it was read there.
+    /// Adopts the access frequency that an item had at the node which sent it.
     private func raiseFrequency(_ item: ItemView) {
         guard let slot = items.locate(item.hash, item.key), Slot.frequency(slot.pointee) < item.frequency else {
             return
@@ -111,9 +110,9 @@ extension Shard {
         accesses.take(body)
     }
 
-    /// Counts a read that the primary of the item has told of. What has the same bits of hash is taken for the item,
-    /// which is wrong once in some thousand times and does no harm. A missing item is recorded as an eviction of
-    /// `Eviction.unknownVersion`, unless the hash is a `Ghosts.missHint`.
+    /// Applies an access hint. Only hash bits are compared, so one hint in a few thousand credits the wrong item, which
+    /// is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`, unless the hash is a
+    /// `Ghosts.missHint`.
     public mutating func noteAccess(hash: UInt64) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
         let found = items.index.first(hash) { !Slot.isTombstone($0) }

@@ -106,7 +106,7 @@ extension Shard {
         sweep(now: now, budget: budget)
         sweepStubs(limit: budget, now: now)
         cleaner.advance(limit: budget, &items, now: now)
-        // These would wait for their next item for ever.
+        // Empty open segments would otherwise stay allocated indefinitely.
         if items.itemCount == 0 || items.segments.freeCount == 0 { items.open.closeEmpty(&items.segments) }
         items.index.advanceShrinking(pages: max(1, budget / 64), segments: &items.segments)
     }
@@ -120,7 +120,7 @@ extension Shard {
             let from = items.rows.sweepCursor
             let next = items.walk(slice).page(from: from) { entries in
                 for (hash, slot) in entries {
-                    // Items of one hash go together: a cursor cannot part them.
+                    // Items with the same hash are handled together, because a cursor cannot point between them.
                     if left <= 0, hash != last {
                         cutAt = hash & (1 << Slice.placeBits - 1)
                         return

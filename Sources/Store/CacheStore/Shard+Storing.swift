@@ -37,7 +37,7 @@ extension Shard {
         }
     }
 
-    /// What of an item may change while its value and flags stay.
+    /// The fields of an item that can change while its value and flags stay the same.
     struct ItemState {
         var version: UInt64
         var unique: UInt64
@@ -46,8 +46,8 @@ extension Shard {
         var metaFlags: MetaFlags
     }
 
-    /// Stores an item in the place of what has its key; `old` is the slot of that, item or tombstone. False, and the
-    /// old item may be gone, where there is no room. Items may be evicted and moved: no slot is valid after it.
+    /// Stores an item. `old` is the slot of the key's current item or tombstone. Returns false if there is no room, and
+    /// the old item may then be gone. It may evict and move items, so it invalidates all slots.
     mutating func write(_ content: Content, over old: SlotPointer?, now: Now) -> Bool {
         let row = items.rows[hash: content.hash]
         row.pointee.newest = max(row.pointee.newest, content.version)
@@ -70,7 +70,7 @@ extension Shard {
         return place(draft, hash: content.hash, in: content.pool, compresses: compresses, over: old, now: now)
     }
 
-    /// Overwrites an item where it lies, if the new one fits and dies as the old one does.
+    /// Overwrites an item in place, if the new one fits and either both or neither have an expiry.
     private mutating func rewrite(
         _ slot: SlotPointer,
         _ draft: RecordDraft,
@@ -113,7 +113,7 @@ extension Shard {
         if old == nil { makeRoomInIndex(hash, now: now) }
         let growth = compresses && compression == .always ? Compressor.growthBytesMax : 0
         guard makeRoom(bytes &+ growth, pool: pool, expiry: draft.expiry, now: now) else { return false }
-        // What was there may have moved, or left, meanwhile.
+        // Making room may have moved or evicted the old item.
         let slot = items.locate(hash, draft.key)
         if slot == nil, items.index.isFull(hash) { return false }
         // Only now, because making room compresses too.
@@ -240,8 +240,8 @@ extension Shard {
 
     // MARK: Tombstones
 
-    /// Removes `old`, the item or tombstone of the key, if there is one, and leaves a tombstone. If there is no room for
-    /// one, the slice's floor takes its part. No slot is valid after it.
+    /// Removes `old`, the key's item or tombstone if any, and leaves a tombstone. Without room for one, it raises the
+    /// slice's floor instead. It invalidates all slots.
     mutating func leaveTombstone(
         hash: UInt64,
         key: UnsafeRawBufferPointer,
@@ -252,7 +252,7 @@ extension Shard {
         let row = items.rows[hash: hash]
         row.pointee.newest = max(row.pointee.newest, version)
         if let old { items.unlink(old, hash) }
-        // A flush has said as much already.
+        // A flush already covers this version.
         if version <= row.pointee.flushVersion(now: now) { return }
         let draft = RecordDraft(
             key: key,
@@ -275,14 +275,14 @@ extension Shard {
 
     // MARK: Changes without a new value
 
-    /// Gives an item another state where it lies. A CAS unique that is not the version needs a place of its own: the
-    /// first time the record is written anew, and chunks stay where they are. Returns where the item is now: it may have
-    /// moved, and others may have left. Nil where there is no room.
+    /// Changes an item's state, in place if possible. A CAS unique that differs from the version needs its own field,
+    /// so the first such change rewrites the record, though not its chunks. Returns the item's current slot: it may
+    /// have moved, and others may have been evicted. Nil if there is no room.
     mutating func alter(_ slot: SlotPointer, _ hash: UInt64, to state: ItemState, now: Now) -> SlotPointer? {
         let record = items.record(slot.pointee)
         let row = items.rows[hash: hash]
         row.pointee.newest = max(row.pointee.newest, state.version)
-        // An item that expires must not lie among those that never do, whose segments nobody looks at.
+        // An expiring item must not stay among those that never expire, whose segments are not checked for expiry.
         if record.hasUnique || state.unique == state.version, (record.expiry == 0) == (state.expiry == 0) {
             record.version = state.version
             record.expiry = state.expiry

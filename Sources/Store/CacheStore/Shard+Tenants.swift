@@ -15,8 +15,8 @@ extension Shard {
     /// What each tenant has here; those without items are left out.
     public var tenantShares: [UInt32: TenantShare] { items.shares }
 
-    /// Forgets all items of a tenant in a slice, without a trace; 0 are those of nobody. `version` is stamped as a write's:
-    /// what comes later is above it.
+    /// Removes a tenant's items from a slice without tombstones. Tenant 0 stands for items without a tenant. `version`
+    /// counts as a write's, so later writes get higher ones.
     ///
     /// Unlike a flush of the whole slice this looks at each item at once.
     ///

@@ -2,9 +2,9 @@ public import ClusterCore
 
 // The store of a node: what a cache holds, in bounded memory.
 //
-// Problem. Items must be found by key in a memory access or two, listed by slice without a scan of the rest, evicted so
-// that what is read again stays, and told apart by version from what was deleted. All that within a limit that the
-// operator sets and that is the whole truth, with few bytes an item beyond its own, and no operation may take long.
+// Problem. Items must be found by key in one or two memory accesses, listed by slice without a full scan, evicted so
+// that frequently read ones stay, and ordered against deletes by version. The operator's memory limit must cover all of
+// that, the overhead per item must be small, and no operation may take long.
 //
 // The simple idea, a dictionary of blocks from the allocator with a linked list for recency, fails: each item pays 90
 // bytes, the allocator keeps what does not fit again, a growing dictionary rehashes all at once, a slice cannot be
@@ -13,20 +13,20 @@ public import ClusterCore
 // The idea used. A `Shard` is a value over a contiguous range of slices; the runtime puts a lock around it. It borrows
 // *segments* from the node's one `SegmentPool`, and a `MemoryBalancer` keeps the shards' parts fair when that is empty.
 //
-// Items are appended to open segments as in a log, by the `OpenSegments` of their pool and expiry time (Segcache, Yang
-// and others, NSDI 2021): items that die at about the same time share a segment, which goes as a whole when its time
-// has come. Space comes back by cleaning one segment after the other, item by item, by S3-FIFO (Yang and others, "FIFO
-// queues are all you need for cache eviction", SOSP 2023): new items are in the small pool, whose share adapts; its
-// oldest segment is cleaned by moving what was read to the main pool and dropping the rest, whose hashes are remembered
-// as ghosts; main's oldest is cleaned by moving what was read since, with one read less on its account. A read sets two
-// bits in the index and moves nothing. Segments that overwrites have made thin are compacted first.
+// Items are appended to open segments as in a log, grouped by pool and expiry time (`OpenSegments`; Segcache, Yang and
+// others, NSDI 2021). Items that expire at about the same time share a segment, which is freed as a whole. Other space
+// is reclaimed by cleaning one segment at a time with S3-FIFO (Yang and others, "FIFO queues are all you need for cache
+// eviction", SOSP 2023). New items enter the small pool, whose share adapts. Cleaning its oldest segment moves the
+// items that were read to the main pool, and evicts the rest, whose hashes are kept as ghosts. Cleaning the main pool's
+// oldest segment keeps the items that were read since, and lowers their frequency. A read updates two bits in the index
+// and moves nothing. Segments that overwrites have made sparse are compacted first.
 //
 //     set ─▶ open segment of (pool, time class) ─▶ closed ─▶ cleaned ─▶ free
 //                                      index (`HashIndex`) ─▶ location of each item
 //
-// Death has four forms. Evicted, expired and flushed items leave no trace; deleted ones leave a tombstone, in segments
-// of their own, that carries the version, so that a replica elsewhere can be told. Expired and flushed items are dead at
-// once for every reader; their memory comes back when a writer, a cleaning or the sweep of `advance` meets them.
+// Evicted, expired and flushed items leave no trace. A delete leaves a tombstone with its version, in separate
+// segments, so that it can be sent to replicas. Expired and flushed items are invisible to readers at once. Their
+// memory is reclaimed when a write, the cleaner or the sweep in `advance` finds them.
 //
 // With a disk tier, items are demoted to a `DiskLog` instead of being evicted. With a `Compressor`, a full shard
 // compresses values before it evicts any.
@@ -42,7 +42,7 @@ public struct Shard: ~Copyable {
     private let inPlace = InPlace()
     /// The slices that the shard holds.
     public let slices: Range<Int>
-    /// Those of the whole store.
+    /// The configuration of the whole store, not of this shard alone.
     public let configuration: StoreConfiguration
     /// Applies to `apply` only: a replica stores what its primary has decided.
     public var itemRules = ItemRules()
@@ -55,7 +55,7 @@ public struct Shard: ~Copyable {
     var stubSweep = StubSweep()
     var kept = KeptSlices()
     var accesses = AccessLog()
-    /// Bytes that the last operation took out and that live on in its outcome.
+    /// A copy of the item that the last operation removed, to which its outcome still refers.
     var limbo: UnsafeMutableRawBufferPointer?
 
     /// Makes one of a pool's shards.
@@ -148,8 +148,8 @@ public struct Shard: ~Copyable {
         return items.view(record, slot.pointee, hash, head: head)
     }
 
-    /// A meta get that asks for no change: `find`, with what the view tells of the time before. An item that
-    /// `awaitsWinner` is handed out as it is, and not counted: that get is for `apply` to decide.
+    /// `find` for a meta get that requests no change. The view has the access metadata from before this read. An item
+    /// that `awaitsWinner` is returned without counting an access, because that get must go through `apply`.
     public mutating func look(
         hash: UInt64,
         key: UnsafeRawBufferPointer,
@@ -210,7 +210,7 @@ public struct Shard: ~Copyable {
         if !accesses.record(Ghosts.missHint(hash)) { items.counters.accessesDropped &+= 1 }
     }
 
-    /// Ends the life of views from the operation before.
+    /// Frees `limbo`, which invalidates the views from the previous operation.
     @inline(__always)
     mutating func releaseLimbo() {
         if let bytes = limbo {

@@ -26,8 +26,8 @@ public struct SliceRow: BitwiseCopyable, Sendable {
 
     public init() {}
 
-    /// Whether a delayed flush is to take effect: its moment has come, or a version from after it shows that it has come for
-    /// an earlier primary, whose clock is ahead. What is written to an old item from then on would else outlive the flush.
+    /// Whether a delayed flush is due: its deadline has passed, or a later version shows that it was due at an earlier
+    /// primary whose clock is ahead. Otherwise an old item that is modified from then on would survive the flush.
     @inline(__always)
     func isFlushDue(now: Now) -> Bool {
         flushAt != 0 && (now.unixMilliseconds >= flushDeadline || newest >> 16 >= flushAt)

@@ -62,7 +62,7 @@ public struct StoreStatistics: Counts, Hashable {
     public var movedBytes: UInt64 = 0
     /// Bytes of segments that were cleaned for other shards, or because the memory was reduced.
     public var surrenderedBytes: UInt64 = 0
-    /// Reads that replicas were not told of, since too many waited to be told.
+    /// Access hints that were dropped because too many were waiting to be sent.
     public var accessesDropped: UInt64 = 0
     /// Evictions that were not recorded for other nodes, because too many were waiting.
     public var evictionsUnreported: UInt64 = 0
@@ -70,7 +70,7 @@ public struct StoreStatistics: Counts, Hashable {
     public var smallPoolBytes = 0
     public var compression = CompressionStatistics()
 
-    /// In milliseconds; the last stands for none.
+    /// The upper bounds of the age buckets, in milliseconds. The last bucket is unbounded.
     public static var evictedAgeBounds: SIMD8<UInt64> {
         SIMD8(1000, 10_000, 60_000, 300_000, 1_800_000, 3_600_000, 86_400_000, .max)
     }

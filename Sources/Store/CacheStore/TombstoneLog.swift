@@ -31,7 +31,7 @@ struct TombstoneLog {
         guard items.tombstoneBytes > evenBytesMax || items.segments.tombstones.count > 2 else { return }
         let bytesMax = evenBytesMax * max(items.segments.count, evenSegmentCount) / evenSegmentCount
         while items.tombstoneBytes > bytesMax, dropOldest(&items, now) {}
-        // Single ones that must stay may keep many segments from being free.
+        // A few tombstones that must stay could otherwise keep many segments allocated.
         let segmentsMax = (2 * bytesMax) >> items.segments.addresses.shift + 2
         while items.segments.tombstones.count > segmentsMax, dropOldestSegment(&items, now: now) {}
     }

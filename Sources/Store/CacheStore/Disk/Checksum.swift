@@ -1,4 +1,4 @@
-/// XXH64 (Yann Collet), for what is stored on disk. `KeyHash` will not do: certain bytes make it forget all before them.
+/// XXH64 (Yann Collet), for data on disk. `KeyHash` is unsuitable, because certain inputs cancel all earlier bytes.
 enum Checksum {
     private static let prime1: UInt64 = 0x9E37_79B1_85EB_CA87
     private static let prime2: UInt64 = 0xC2B2_AE3D_27D4_EB4F

@@ -79,7 +79,7 @@ public final class DiskBatch {
 public struct DiskBatchQueue {
     /// A read that takes longer abandons its batch, so that a hung disk stops no resync for ever.
     public static let timeoutMilliseconds: UInt64 = 5000
-    /// Of the reads in flight; one more is admitted while it is not reached.
+    /// The limit on the bytes of reads in flight. Another read starts as long as the total is below it.
     private static let bytesMax = 4 << 20
     /// A longer time between two calls of `advance` is a pause of the process, for which the disk is not to blame.
     private static let stepMillisecondsMax: UInt64 = 250

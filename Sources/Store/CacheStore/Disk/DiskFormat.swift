@@ -64,7 +64,7 @@ struct RegionSummary {
     private static let footerBytes = 80
 
     var fileID: UInt64
-    /// Those of its `Region`.
+    /// The `position` and `sequence` of its `Region`.
     var position: UInt64
     var sequence: UInt64
     var openedAt: UInt64

@@ -4,7 +4,7 @@ import ClusterCore
 struct DiskImage: Sendable {
     var regionBytes: Int
     var fileID: UInt64
-    /// That of the newest region.
+    /// The sequence number of the newest region.
     var sequence: UInt64
     var regions: [Region]
     /// A checkpoint does not wait for the disk: the next process makes these writes.

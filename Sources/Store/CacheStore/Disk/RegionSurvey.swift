@@ -13,7 +13,7 @@ enum RegionTreatment {
 /// What lives in the oldest region, which decides how it is cleaned.
 struct RegionSurvey {
     var unconfirmedBytes = 0
-    /// Of the other items that were read.
+    /// The bytes of the other items that were read.
     var readBytes = 0
 
     /// - Parameters:

@@ -84,11 +84,11 @@ extension Shard {
         }
         (items.counters.totalItems, items.counters.promotions) = (totalItems, items.counters.promotions &+ 1)
         if !isRead { items.record(slot.pointee).noteAccess(item.lastAccess, isRead: false) }
-        // Without a read on its account, it would follow a replica's eviction.
+        // With a frequency of 0, it would be evicted as soon as a replica evicts it.
         if item.frequency > 0, Slot.frequency(slot.pointee) == 0 { slot.pointee &+= 1 &<< Slot.frequencyShift }
     }
 
-    /// Overwrites an item on disk that was read. As in memory, the key keeps its standing.
+    /// Overwrites an item on disk that was read. The new item enters the main pool, as a read item in memory would.
     @inline(never)
     mutating func write(_ content: Content, overRead stub: SlotPointer, now: Now) -> Bool {
         var content = content

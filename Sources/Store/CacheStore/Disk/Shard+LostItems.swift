@@ -4,7 +4,7 @@ public import ClusterCore
 public struct LostItem: Sendable {
     public let hash: UInt64
     public let version: UInt64
-    /// Of the record that it had.
+    /// The size of the lost record.
     public let bytes: Int
 }
 
@@ -33,7 +33,7 @@ extension Shard {
 
     /// Evicts a lost item that no other node supplies.
     ///
-    /// - Parameter followsPeer: the primary has evicted it already, so nobody is told.
+    /// - Parameter followsPeer: the primary has evicted it already, so the eviction is not reported.
     public mutating func evict(_ item: LostItem, followsPeer: Bool, now: Now) {
         guard let slot = items.locateStub(item.hash) else { return }
         releaseLimbo()

@@ -27,7 +27,7 @@ struct WriteQueue: ~Copyable {
     private let ring: UnsafeMutableRawBufferPointer
     /// Records are written once there are so many bytes of them.
     private let batchBytes: Int
-    /// Positions in the ring, which count on through its laps.
+    /// Positions in the ring buffer. They keep increasing when it wraps around.
     private var head = 0
     private var tail = 0
     /// The last bytes before `head`, which belong to no write yet. They end at `cursor` in the file.

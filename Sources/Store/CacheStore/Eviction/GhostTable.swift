@@ -8,10 +8,10 @@ struct Ghost: OptionSet {
     static var missed: Ghost { Ghost(rawValue: 2) }
 }
 
-/// Remembers which keys were evicted of late, without the keys: 14 bits of hash and a `Ghost` each.
+/// Remembers recently evicted keys by 14 bits of their hash and a `Ghost` each.
 ///
-/// Sets of seven fingerprints and a hand that walks around: within a set the oldest is overwritten. A false match (one
-/// store in 2,300) puts an item into the main pool early, which costs nothing but a little of the policy's wit.
+/// Each set has seven fingerprints, of which a rotating index overwrites the oldest. A false match (one store in 2,300)
+/// admits an item to the main pool early, which only makes eviction slightly less accurate.
 struct GhostTable {
     private let words: UnsafeMutablePointer<UInt16>
     private let setCount: Int
@@ -27,7 +27,7 @@ struct GhostTable {
         words = memory.bindMemory(to: UInt16.self, capacity: setCount * Self.setWords)
     }
 
-    /// Bits that neither choose a slice nor a bucket choose set and fingerprint.
+    /// The set and the fingerprint come from hash bits that select neither the slice nor the bucket.
     @inline(__always)
     private func locate(_ hash: UInt64) -> (set: UnsafeMutablePointer<UInt16>, fingerprint: UInt16) {
         let mixed = hash &* 0x9e37_79b9_7f4a_7c15

@@ -4,7 +4,7 @@ public struct MiniatureCache: Sendable {
     private struct Item {
         var bytes: UInt32
         var expiry: UInt32
-        /// Of its entry in its pool's queue.
+        /// The serial of its entry in its pool's queue.
         var serial: UInt32 = 0
         var frequency: UInt8 = 0
         var isMain: Bool

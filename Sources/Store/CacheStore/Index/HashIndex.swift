@@ -31,11 +31,11 @@ struct HashIndex {
     static let extentBuckets = extentBytes / 8 / bucketSlots
     private static let tagBits: UInt64 = 26
     private static let tagMask: UInt64 = 1 << tagBits - 1
-    /// How much deeper than at first a page may lie: beyond, its buckets could not be told apart by the tag.
+    /// How far a page's depth may exceed the initial one. Beyond that, the tag could not distinguish its buckets.
     static let depthRangeMax = 19
-    /// What a split takes at most beyond what it gives back.
+    /// The most extents that a split needs in addition to those it frees.
     private static let extentsForWork = 2
-    /// How many slots are emptied before the bits of the spilled are made anew.
+    /// The number of removals after which a page's spill bits are rebuilt.
     private static let staleMax = 128
     /// The two halves of a page are merged if they have no more slots in use than this.
     private static let mergedMax = 336
@@ -121,7 +121,7 @@ struct HashIndex {
         (start(of: page.extent(index &>> 4)) + (index & 15) &<< 6).assumingMemoryBound(to: UInt64.self)
     }
 
-    /// Asks for the bucket where a hash belongs, and for the one behind it where the first has spilled.
+    /// Prefetches a hash's bucket, and the next one if the first has spilled.
     @inline(__always)
     func prefetch(_ hash: UInt64) {
         let position = position(hash)
@@ -130,7 +130,7 @@ struct HashIndex {
         let index = bucketIndex(tag(position), in: page)
         let bucket = bucket(index, of: page)
         Prefetch.read(bucket)
-        // Without a branch. At the end of an extent it asks in vain, for what lies behind.
+        // Branch-free. At the end of an extent it prefetches unrelated memory, which is harmless.
         Prefetch.read(bucket + (page.isSpilled(index) ? Self.bucketSlots : 0))
     }
 
@@ -152,9 +152,9 @@ struct HashIndex {
         return others == 0 ? nil : second[others.trailingZeroBitCount]
     }
 
-    /// A bit for each slot of a bucket that has a tag; for tag 0 empty ones are among them.
+    /// A bit for each slot of a bucket that has this tag. Tag 0 also matches empty slots.
     ///
-    /// All eight are compared and nothing branches: which slot it is, no processor can foresee.
+    /// All eight are compared without branches, because the CPU could not predict which one matches.
     @inline(__always)
     static func matches(_ tag: UInt64, in bucket: SlotPointer) -> UInt32 {
         var matches: UInt32 = 0
@@ -235,7 +235,7 @@ struct HashIndex {
         if page.pointee.hasSpilled, page.pointee.stale < .max { page.pointee.stale &+= 1 }
     }
 
-    /// Whether the page of a hash must be made anew before something is put into it.
+    /// Whether a hash's page must be rebuilt by `work` before an insertion.
     @inline(__always)
     func needsWork(_ hash: UInt64) -> Bool {
         let page = page(at: position(hash))
@@ -254,8 +254,8 @@ struct HashIndex {
         return freeExtents < Self.extentsForWork && Int(page.pointee.count) >= page.pointee.growsAt
     }
 
-    /// Lets the page of a hash grow, split, or set its bits of the spilled anew. False where it should grow and cannot:
-    /// no segment is free, or the page is too deep to split.
+    /// Grows or splits a hash's page, or rebuilds its spill bits. Returns false if it should grow and cannot, because
+    /// no segment is free or the page is too deep to split.
     mutating func work(_ hash: UInt64, segments: inout SegmentTable) -> Bool {
         let page = page(at: position(hash))
         guard Int(page.pointee.count) >= page.pointee.growsAt else {
@@ -372,7 +372,7 @@ struct HashIndex {
             while segment != SegmentTable.none, !isUsable(segment, avoided, segments) {
                 segment = segments.rows[Int(segment)].previous
             }
-            // What a split gives back may have been the last of a segment, which is free then.
+            // A split may have returned a segment's last extents, and thereby freed that segment.
             let isThere = segment != SegmentTable.none || addSegment(&segments)
             precondition(isThere, "\(freeExtents) extents are free and none is found")
             if segment != SegmentTable.none { segmentHint = segment }
@@ -401,7 +401,7 @@ struct HashIndex {
         freeExtents += 1
         usedExtents -= 1
         guard row.pointee.used == 0 else { return }
-        // An empty index segment is worth more to the items.
+        // Free an empty index segment, so that items can use it.
         freeExtents -= Int(segmentExtents)
         if segmentHint == segment { segmentHint = SegmentTable.none }
         segments.release(segment)

@@ -10,7 +10,7 @@ struct Page: BitwiseCopyable, Sendable {
     /// How many top bits of the hash all its items share.
     var depth: UInt8
     var extentCount: UInt8 = 0
-    /// Slots that were emptied since the bits of the spilled were last made anew.
+    /// Slots that were emptied since the spill bits were last rebuilt.
     var stale: UInt16 = 0
     private var unused: UInt16 = 0
     /// The numbers of the extents, in KiB through the shard's segments.
@@ -56,7 +56,7 @@ extension UnsafeMutablePointer where Pointee == Page {
 
     @inline(__always)
     func isSpilled(_ bucket: Int) -> Bool {
-        // The two words lie one behind the other, at the start; a choice between them could not be foreseen.
+        // The two words are adjacent at the page's start. Indexing them avoids an unpredictable branch.
         let word = UnsafeRawPointer(self).load(fromByteOffset: (bucket &>> 6) &* 8, as: UInt64.self)
         return word &>> UInt64(bucket & 63) & 1 != 0
     }

@@ -1,7 +1,7 @@
 import ClusterCore
 
-/// Walks the items of a slice page by page. Holds replicas of what finds them, so that the shard may change meanwhile, as
-/// long as nothing is put into its index.
+/// Walks a slice's items page by page. It has its own copies of the lookup state, so the shard may be mutated
+/// meanwhile, as long as nothing is inserted into its index.
 struct SliceWalk {
     typealias Entry = (hash: UInt64, slot: SlotPointer)
 

@@ -1,16 +1,16 @@
-/// The open segments of a pool for items that expire: each takes a window of the time ahead, so that what dies at about
-/// the same time shares a segment, which then goes as a whole (Segcache, NSDI 2021, has the idea by time to live).
+/// A pool's open segments for expiring items. Each covers a window of expiry times, so items that expire at about the
+/// same time share a segment, which is freed as a whole. Segcache (NSDI 2021) does this by TTL.
 ///
 ///     now ─┬──┬────┬───────┬─────────────┬───────────▶ expiry
 ///          └w0┘    └──w1───┘             └────w2 …
 ///
-/// Windows are cut by the second of *expiry*, whatever the time to live was, and do not overlap. A window is no wider
-/// than a share of the time that was left when it grew, so windows are narrow where the end is near. One that was opened
-/// when its end was far goes on as that comes near, and takes what is short-lived by then: so segments fill, though
-/// their windows are narrow. Classes of time to live need both, an item of each class to wait for the last of its
-/// segment: the width of the class and the time that the segment took to fill.
+/// Windows are ranges of absolute *expiry* time, regardless of TTL, and do not overlap. A window grows to at most a
+/// fraction of the time remaining, so windows that expire soon are narrow. One that was opened long before its expiry
+/// stays open and later takes short-lived items too, so segments fill despite narrow windows. With TTL classes, an
+/// expired item would wait for the last one in its segment for the width of the class plus the time that the segment
+/// took to fill.
 struct OpenWindows {
-    /// What an open segment takes.
+    /// The range of expiry times that an open segment accepts.
     struct Window {
         /// The first and the last Unix second at which something in it expires.
         var first: UInt32
@@ -18,7 +18,7 @@ struct OpenWindows {
         var segment: UInt32
     }
 
-    /// Ordered by time, apart from each other.
+    /// Sorted by time, and not overlapping.
     private let windows: UnsafeMutablePointer<Window>
     private let capacity: Int
     private(set) var count = 0
@@ -45,7 +45,7 @@ struct OpenWindows {
         let left = expiry > now ? expiry &- now : 0
         var best: Int?
         var width = mayAdd ? left &>> Self.widthShift : UInt32.max
-        // What waits in the earlier one would wait longer, for this one.
+        // Do not widen a window that has already expired, because that would delay freeing its items.
         if next > 0, windows[next &- 1].last > now || !mayAdd, expiry &- windows[next &- 1].first <= width {
             best = next &- 1
             width = expiry &- windows[next &- 1].first
@@ -54,13 +54,13 @@ struct OpenWindows {
         return best
     }
 
-    /// Lets a window reach to a second.
+    /// Extends a window to include an expiry time.
     func widen(_ index: Int, to expiry: UInt32) {
         if expiry < windows[index].first { windows[index].first = expiry }
         if expiry > windows[index].last { windows[index].last = expiry }
     }
 
-    /// Opens a window of one second; there must be none that reaches over it.
+    /// Opens a window of one second. No existing window may contain that second.
     mutating func insert(_ segment: UInt32, at expiry: UInt32) {
         precondition(count < capacity, "all \(capacity) windows are open")
         let place = position(expiry)
@@ -78,7 +78,7 @@ struct OpenWindows {
         count &-= 1
     }
 
-    /// Which window is a segment's.
+    /// The index of a segment's window.
     func index(of segment: UInt32) -> Int? {
         for index in 0..<count where windows[index].segment == segment { return index }
         return nil

@@ -6,14 +6,14 @@ struct SegmentRow {
     /// Images store the raw value.
     enum Role: UInt8 {
         case free
-        /// Items that have not been read since they came.
+        /// The small pool: items that have not been read since they were stored.
         case small
-        /// Items that were.
+        /// The main pool: items that were read.
         case main
         case tombstones
         /// Extents of the index.
         case index
-        /// Of items on disk.
+        /// The stubs of items on disk.
         case stubs
     }
 
@@ -170,7 +170,7 @@ struct SegmentTable {
         return block
     }
 
-    /// Replicas a segment into another block. Its locations stay valid.
+    /// Copies a segment into another block. Its locations stay valid.
     func move(_ segment: UInt32, to block: UInt32) {
         let old = start(segment)
         place(segment, in: block)
