@@ -3,7 +3,7 @@ import Leases
 package import Raft
 package import SliceTable
 
-// Where a cluster goes on without a quorum: pairs, and clusters that prefer answers to agreement.
+// Continuing without a quorum, for two-node clusters and clusters that prefer availability to consistency.
 //
 // A node that reaches no quorum for some seconds starts a *branch*: the log continues from its last entry, with this
 // node as the only voter. Among nodes that reach each other, the one with the most entries starts it, and the others
@@ -11,28 +11,28 @@ package import SliceTable
 // slices that were written in their branch, or may have been by generations that are gone. The surviving branch empties
 // these too: a miss is always safe, and nothing is merged by clocks.
 //
-// A node that has paused, or starts, does not know whether the others have gone on without it. Before it serves, each
-// of them has named its branch, or has been silent for as long as it takes to begin one. So does who hears a node again
-// that was silent for long enough: it may have served others meanwhile, and clients could be shown what was there before.
+// After a pause or a start, a node does not know whether the others have forked the log. It serves only once each has
+// reported its branch, or has been silent for as long as a fork takes. The same applies when a long-silent node
+// returns: it may have accepted writes meanwhile, so clients could read stale values here.
 
-/// What a node keeps in mind where the log may have branches.
+/// A node's state for starting and detecting branches of the log.
 struct Branching: Sendable {
     struct Inquiry: Sendable {
         var number: UInt64
         var since: Instant
-        /// Who has not named its branch.
+        /// The nodes that have not reported their branch yet.
         var open: [NodeID]
     }
 
     /// When a quorum was heard last.
     var majorityHeard: Instant
-    /// When somebody spoke who hears no majority either and should begin the branch.
+    /// When a better candidate to start the branch (more entries, then lower id) last reported having no quorum.
     var betterHeard = Instant(nanoseconds: 0)
     /// When this node last waited for a voter that may have saved its store.
     var savedVoterAwaited = Instant(nanoseconds: 0)
-    /// Others that hear no majority, and when they said so.
+    /// Other nodes without a quorum, and when they reported it.
     var lonely: [(nodeGeneration: NodeGeneration, heard: Instant)] = []
-    /// Nodes that spoke last from another branch: members may be there, with all that they have.
+    /// Nodes whose last message came from another branch. Their replicas do not count towards this branch's weight.
     var strangers: Set<NodeID> = []
     var inquiry: Inquiry?
     var inquiryCount: UInt64 = 0
@@ -40,9 +40,9 @@ struct Branching: Sendable {
     var round = 0
     var lastTurn: Instant
     var nextCall: Instant
-    /// It paused for longer than a lease lasts, and has had none since: others may serve now what it served.
+    /// This node paused for longer than a lease and has had none since, so others may now serve its slices.
     var isForlorn = false
-    /// It said that it separates, or leaves: nothing more comes of this log.
+    /// This node has decided to fork, leave or recover, so this log is about to be replaced.
     var isOver = false
 
     init(now: Instant) {
@@ -52,15 +52,15 @@ struct Branching: Sendable {
     }
 }
 
-/// How a node comes to a log.
+/// Describes a node's join of an existing log.
 package struct Arrival: Sendable {
     /// A member that has the log, if one is known.
     package var contact: NodeID?
-    /// The branch that it is in.
+    /// The id of the branch to join.
     package var branch: UInt64
-    /// Slices that were written in the branch that the node comes from; nil where it was in none.
+    /// Slices that were written in the node's previous branch; nil if it was in none, or its items stay valid.
     package var emptied: [Range<Int>]?
-    /// Slices that the branch lost.
+    /// Slices whose replicas the previous branch lost.
     package var lost = BranchLosses()
 
     package init(contact: NodeID?, branch: UInt64, emptied: [Range<Int>]?) {
@@ -71,7 +71,7 @@ package struct Arrival: Sendable {
 }
 
 extension ClusterLog {
-    /// Names the branch that this node is in, or comes to; 0 where it has heard of none.
+    /// The id of the branch that this node is in or is joining; 0 if it knows none.
     var branchID: UInt64 { table.branches.branchID != 0 ? table.branches.branchID : arrival?.branch ?? 0 }
 
     /// The previous process has left a branch, and ended before its written slices were recorded here.
@@ -85,7 +85,7 @@ extension ClusterLog {
 
     /// Whether a quorum answers.
     ///
-    /// Who votes alone by the entries that it has applied, and no more by those it only has, cannot answer itself.
+    /// A sole voter by the applied entries is no quorum once its unapplied entries have changed the voters.
     var isLed: Bool {
         func isThere(_ voter: NodeID) -> Bool { voter == id ? isVoter && raft.mayVote : isInContact(with: voter) }
         return appliedVoters.isQuorum(isThere) && (!isVoter || raft.newestVoters.isQuorum(isThere))
@@ -93,7 +93,7 @@ extension ClusterLog {
 
     private var othersInTable: [NodeID] { table.activeGenerations.map(\.node).filter { $0 != id } }
 
-    // MARK: Turns
+    // MARK: Periodic work
 
     mutating func lookAfterBranch(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard appliedIndex > 0, !branching.isOver else { return }
@@ -143,7 +143,7 @@ extension ClusterLog {
         effects.append(.separate)
     }
 
-    /// Members that the table does not know may be in another branch: one that an operator had begun, too.
+    /// Queries members that are missing from the table. They may be in another branch, such as a forced one.
     private mutating func askStrangers(_ effects: inout [ClusterLogEffect]) {
         branching.round += 1
         for member in addressees(inRound: branching.round) where table.slot(of: member) == nil {
@@ -157,16 +157,16 @@ extension ClusterLog {
         )
     }
 
-    /// Asks all whom the table or gossip knows for their branch; until they have said it, this node serves nothing.
+    /// Asks all nodes in the table or in gossip for their branch. This node does not serve during the inquiry.
     mutating func inquire(_ now: Instant) {
         guard configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
         ask(othersInTable + membersOutside, now)
         branching.majorityHeard = now
     }
 
-    /// Gossip knows other members now.
+    /// Handles a change of the member list.
     ///
-    /// - Parameter returned: nodes that were down, and whose generations go on.
+    /// - Parameter returned: nodes that were down and are back in the same generation.
     mutating func noteMembers(returned: [NodeID], _ now: Instant) {
         // After a restart, a quorum of the old voters may meet members that `henge form` has continued without them.
         let hasRestarted = quorumUntil.nanoseconds == 0 && !isBegunHere && raft.newestVoters.contains(id)
@@ -182,7 +182,7 @@ extension ClusterLog {
         branching.inquiry = .init(number: branching.inquiryCount, since: now, open: nodes)
     }
 
-    /// What the disk holds from now on, where this node begins a branch. The log starts anew with it.
+    /// The stored log from which this node starts a new branch. It replaces the log on disk.
     ///
     /// - Parameter emptied: slices of which this node's replica may lack writes that clients have seen.
     package func separated(emptied: [Range<Int>], now: Instant) -> StoredLog {
@@ -205,12 +205,12 @@ extension ClusterLog {
         return StoredLog(LogSnapshot(index: appliedIndex + 1, term: raft.term + 1, voters: voters, state: state))
     }
 
-    // MARK: Others
+    // MARK: Messages from other nodes
 
     /// After this long without a quorum, a node joins another branch that has one.
     private static let lonelyMilliseconds: UInt64 = 1000
 
-    /// A message of another branch: nothing is taken from it but that it is there.
+    /// Handles a message from another branch. It is used only to compare the branches.
     mutating func receiveStranger(
         _ message: ClusterLogMessage,
         from sender: NodeGeneration,
@@ -224,13 +224,13 @@ extension ClusterLog {
             if appliedIndex > 0 {
                 tellLineage(0, to: sender.node, of: message.branch, &effects)
             } else {
-                // The branch that this node comes to may be gone.
+                // The branch that this node is joining may no longer exist.
                 send(.inquiry(0), to: sender.node, &effects)
             }
         }
     }
 
-    /// Somebody of this branch hears no majority.
+    /// Records that another node in this branch has no quorum.
     mutating func receiveLonely(_ index: UInt64, from sender: NodeGeneration, _ now: Instant) {
         branching.lonely.removeAll { $0.nodeGeneration.node == sender.node }
         branching.lonely.append((sender, now))
@@ -253,9 +253,9 @@ extension ClusterLog {
         }
     }
 
-    /// Says which branch this node is in; none where it has never been in any.
+    /// Sends this node's branch history, which is empty if it has never had a log.
     ///
-    /// Not before it is part of it: what was written where it comes from may be there still, as it was before.
+    /// Sends nothing during a join: the slices written in the previous branch may still have stale items here.
     func tellLineage(_ number: UInt64, to node: NodeID, of other: UInt64, _ effects: inout [ClusterLogEffect]) {
         guard arrival == nil, !branching.isOver else { return }
         let weight = table.branches.weight(against: other)
@@ -263,7 +263,7 @@ extension ClusterLog {
         send(.lineage(lineage), to: node, &effects)
     }
 
-    /// A node of another branch: one of the two comes to the other.
+    /// Decides whether this node leaves its branch for the sender's.
     private mutating func meet(
         _ lineage: Lineage,
         from sender: NodeGeneration,
@@ -279,7 +279,7 @@ extension ClusterLog {
         var logSwitch = LogSwitch(cause: .split, contact: sender.node, branch: other.branchID, version: stamp?.version)
         if appliedIndex == 0 {
             guard contactedVoters.isEmpty, isLonely else { return }
-            // The branch that it was coming to is gone as well. What was written since these two parted is not known.
+            // The branch that it was joining is gone too. The writes since those two diverged are unknown.
             logSwitch.writes = .all
             return leave(logSwitch, &effects)
         }
@@ -334,7 +334,7 @@ extension ClusterLog {
         propose([.weigh(other, slices: weight(since: shared) + bonus)], now: now, effects: &effects)
     }
 
-    /// How many slices living members of this branch have replicas of, but for those that began empty after an entry.
+    /// Counts slices with an in-sync replica on a live member of this branch, except those emptied after `shared`.
     private func weight(since shared: UInt64) -> UInt32 {
         let living = members.filter { !$0.isDown && !branching.strangers.contains($0.nodeGeneration.node) }
             .compactMap { table.slot(of: $0.nodeGeneration) }

@@ -5,18 +5,18 @@ import SliceTable
 // How entries reach the nodes without a vote, and voters that the leader does not reach.
 
 extension ClusterLog {
-    /// Whether this node hears of entries by asking voters, and has its own recorded through them.
+    /// Whether this node pulls entries from voters and sends its proposals through them.
     ///
-    /// A voter whose connection to the leader alone is cut gets no votes, since the others hear that leader: without them
-    /// it would neither know what happens to its slices, nor drop a replica that does not answer, for as long as that lasts.
+    /// A voter that is cut off only from the leader cannot win an election, since the others still hear the leader.
+    /// Without the feed it could neither see changes to its slices nor drop an unresponsive replica.
     var isFed: Bool { !isVoter || raft.leader == nil }
 
-    // MARK: Asking
+    // MARK: Pulling
 
-    /// Asks a voter for what comes after the last entry. It answers when there is some; asked again, it knows that this
-    /// node is still there, and what it sent and got lost is sent anew.
+    /// Long-polls a voter for the entries after the last applied one. Repeating the pull shows the voter that this node
+    /// is alive, and makes it resend lost replies.
     mutating func pull(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
-        // Without a log there is nobody who would tell of it by himself.
+        // No voter pushes entries to a node without a log, so that node polls at the search interval.
         let informed = isSurveying(now) && feed.incoming == nil ? survey.withQuorum(now: now) : []
         let wait =
             appliedIndex > 0 && informed.isEmpty ? configuration.pullMilliseconds : pace.searchMilliseconds
@@ -65,7 +65,7 @@ extension ClusterLog {
         if isSilent || isUneven || !voters.contains(source) { (feed.source, feed.nextPull) = (voter, now) }
     }
 
-    /// Whom to ask while no voter has answered: those that may be voters, else members, which can name them.
+    /// The nodes to ask while no voter has answered: possible voters, or else members, which can name the voters.
     private var strangers: [NodeID] {
         let known = (appliedVoters.all + feed.hearsay).filter { $0 != id }
         return known.isEmpty ? members.filter { !$0.isDown }.map(\.nodeGeneration.node).filter { $0 != id } : known
@@ -108,7 +108,7 @@ extension ClusterLog {
         feed.nextPull = now
     }
 
-    // MARK: Telling
+    // MARK: Serving pulls
 
     mutating func answerPull(
         after index: UInt64,
@@ -165,11 +165,11 @@ extension ClusterLog {
         send(.snapshot(part), to: node, &effects)
     }
 
-    /// Tells those who wait of what was committed since.
+    /// Sends newly committed entries to the nodes with a pending pull.
     mutating func tellWaiters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard waiters.contains(where: { $0.after < raft.commitIndex }) else { return }
         for waiter in waiters where waiter.after < raft.commitIndex && waiter.until > now {
-            // Where the entries are gone already, the next question gets the snapshot.
+            // If the entries have been compacted, the next pull gets the snapshot.
             guard let segment = raft.committedEntries(after: waiter.after) else { continue }
             send(.entries(segment), to: waiter.node, &effects)
         }

@@ -14,12 +14,12 @@ struct LeaderState: Sendable {
     let term: UInt64
     private let configuration: ClusterLogConfiguration
     var watch: EndWatch
-    /// The newest of each voter.
+    /// The latest report of each voter.
     private var reports: [Report] = []
-    /// Nodes that take themselves for voters, and when they last said so: they need the log, if only to learn that they are
-    /// none any more.
+    /// Nodes that consider themselves voters, and when they last reported it. They need the log, if only to learn of
+    /// their removal.
     private var believers: [(node: NodeID, heard: Instant)] = []
-    /// The leader's last own entry: until it is applied, nothing is decided by a table that lacks it.
+    /// The index of the leader's last own proposal. It makes no further decisions until that is applied.
     var awaitedIndex: UInt64 = 0
 
     init(term: UInt64, _ configuration: ClusterLogConfiguration) {
@@ -33,7 +33,7 @@ struct LeaderState: Sendable {
         if isVoting { believers.append((node, now)) }
     }
 
-    /// Who follows the log itself, in no order.
+    /// The nodes that get the log through Raft, unordered.
     var followers: [NodeID] { believers.map(\.node) }
 
     mutating func receive(_ report: SilenceReport, from voter: NodeID, now: Instant) {
@@ -61,11 +61,11 @@ struct LeaderState: Sendable {
     }
 }
 
-// What the leader has recorded by itself: generations that end, generations that are over, slices that nobody has, and
-// who votes.
+// The leader's own proposals: fencing generations, recording the expiry of their leases, assigning slices that have no
+// replica, and changing the voters.
 
 extension ClusterLog {
-    /// Creates or drops `leaderState` with the lead.
+    /// Creates or drops `leaderState` when this node gains or loses leadership.
     mutating func refreshLeaderState(_ now: Instant) {
         guard raft.isLeader else {
             leaderState = nil
@@ -79,7 +79,7 @@ extension ClusterLog {
         retryOwnGeneration(now)
     }
 
-    /// Has recorded what is due.
+    /// Proposes the entries that are due.
     mutating func lead(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard let leaderState, raft.isSettledLeader, !members.isEmpty, branching.inquiry == nil else { return }
         lookAfterVoters(now, &effects)
@@ -95,7 +95,7 @@ extension ClusterLog {
         for nodeGeneration in table.activeGenerations where entries.count < Self.endsMax {
             let latest = member(nodeGeneration.node)?.nodeGeneration
             if let latest, latest.generation > nodeGeneration.generation {
-                // Nobody hears of a generation before the one before it has ended.
+                // A node announces a new generation only after the previous one has stopped serving.
                 entries.append(.end(nodeGeneration, isOver: true, reassignments: reassignments(of: nodeGeneration)))
             } else if leaderState.isSilent(
                 nodeGeneration,
@@ -162,7 +162,7 @@ extension ClusterLog {
 
     // MARK: Slices
 
-    /// Joins neighbours that the same owners get.
+    /// Merges adjacent slices with the same owners into at most `countMax` runs.
     private func assignments(max countMax: Int, _ owners: (Int) -> [NodeGeneration]) -> [SliceAssignment] {
         var assignments: [SliceAssignment] = []
         for slice in 0..<table.sliceCount {
@@ -192,7 +192,7 @@ extension ClusterLog {
         }
     }
 
-    /// Slices that nobody has, or that only a node had which will not come back with them, and who is to begin them.
+    /// Chooses owners for the slices that must start empty: unassigned ones, and those whose last replica is lost.
     private func emptyStarts() -> [SliceAssignment] {
         if desired.width == 0 || table.unassignedCount == 0 { return [] }
         var live = desired.owners.filter { owner in
@@ -204,7 +204,7 @@ extension ClusterLog {
         return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
             let row = table[slice]
             guard row.inSync.isEmpty, row.primary.map({ isLost($0) }) ?? true else { return [] }
-            // While all nodes stop, an empty start would serve nobody, and void what the last holder has saved.
+            // While all nodes stop, an empty start would serve nobody, and void what the last primary has saved.
             if live.isEmpty, row.primary != nil { return [] }
             let owners = desired.owners(of: slice)
             if live.isEmpty || !configuration.clusterRules.substitutesOwners {
@@ -217,7 +217,7 @@ extension ClusterLog {
         }
     }
 
-    /// Whether what only this node had is gone: it is down, or no member any more.
+    /// Whether that node's items count as lost: it is down or no longer a member, and no saved store is awaited.
     private func isLost(_ slot: NodeSlot) -> Bool {
         let nodeGeneration = table.nodeGeneration(in: slot)
         if savedSlices.awaits(nodeGeneration.node) { return false }
@@ -226,7 +226,7 @@ extension ClusterLog {
 
     // MARK: Voters
 
-    /// Gives voters that are gone, or have too many in one place, successors; in two steps with a lease between them.
+    /// Replaces voters that are gone or share a zone. The change has two steps, with a lease period between them.
     private mutating func lookAfterVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         let present = raft.newestVoters
         if present.isJoint {

@@ -1,8 +1,8 @@
-// A node's part in the cluster log: who is the primary of what, who lives, and whether this node may serve.
+// A node's part in the cluster log, which decides primaries, active generations, and whether this node may serve.
 //
-// The problem: all nodes must agree who is the primary of a slice and who has a replica, also while some of them fail,
-// pause or are cut off, and they must agree soon, for until then nobody may write. Members that vote for each slice by
-// themselves forget their votes, overlap and contradict each other.
+// All nodes must agree on each slice's primary and replicas, even while some fail, pause or are partitioned. They must
+// agree quickly, because writes wait until then. Separate votes for each slice would be forgotten, overlap and
+// contradict each other.
 //
 // The idea is one log (`Raft`) that a few *voters* keep on disk. All nodes apply its entries in order and so have the
 // same table (`SliceTable`). Reads and writes of clients never touch it.
@@ -11,9 +11,8 @@
 //   every node ─ ping ─▶ voters ─ pong ─▶ its lease (`ServingLease`)
 //   voters ─ who is silent ─▶ the leader ─ ends a generation, and says when it is over (`EndWatch`)
 //
-// What a node without a vote lacks, any voter tells it: it asks for what comes after its last entry, and the voter
-// answers when there is some. So the leader's work does not grow with the cluster, and a new entry is everywhere one
-// message after it is committed.
+// A non-voter long-polls any voter for the entries after its last one. So the leader's work does not grow with the
+// cluster, and a new entry reaches every node one message after it is committed.
 //
 // This is a value: call `advance` when `nextDeadline` has come, and look at `nextDeadline` again after every call. All
 // instants are by a clock that goes on while the machine sleeps.
@@ -23,16 +22,15 @@ import Leases
 package import Raft
 package import SliceTable
 
-/// What a node wants done, in this order.
+/// Actions that the caller must perform, in order.
 package enum ClusterLogEffect: Hashable, Sendable {
     case send(ClusterLogMessage, to: NodeID)
-    /// Bring this to disk, sync it, and call `stored` or `storageFailed`. There is one write at a time.
+    /// Write and sync this, then call `stored` or `storageFailed`. There is one write at a time.
     case store(LogWrite)
     case news(TableNews)
-    /// This node's generation has ended by the log. It must serve nothing more, and then begin the next one.
+    /// The log has fenced this node's generation. The node must stop serving, and then begin the next one.
     case ended
-    /// No quorum is there: this node goes on without. Bring `separated` to disk in the place of all that is
-    /// there, and start the log anew from it.
+    /// This node continues without a quorum. Replace the log on disk with `separated`, and restart the log from it.
     case separate
     /// Another branch of the log goes on, and this node leaves its own. It must serve nothing more. Clear the disk, and
     /// start the log anew with an `Arrival` that names the written slices.
@@ -61,7 +59,7 @@ package struct ReadConfirmation: Hashable, Sendable {
 package struct TableNews: Hashable, Sendable {
     /// Slices whose view has changed; one may come twice.
     package var slices: [Int] = []
-    /// Look at every slice: the table is another's snapshot, or this node's generation has begun or ended.
+    /// All slices may have changed: a snapshot was installed, or this node's generation has begun or ended.
     package var concernsAll = false
     /// A generation of any node has begun, has ended or is over.
     package var concernsGenerations = false
@@ -76,15 +74,15 @@ package struct ClusterLog: ~Copyable, Sendable {
         var heard: Instant
     }
 
-    /// How this node hears of new entries where it has no vote.
+    /// The state for pulling entries from a voter.
     struct Feed: Sendable {
-        /// Whom it asks.
+        /// The node to pull from.
         var source: NodeID?
         var nextPull: Instant
         /// When entries last came.
         var received = Instant(nanoseconds: 0)
         var incoming: IncomingSnapshot?
-        /// Voters by the word of others, while no list of them is known here.
+        /// Voters that other nodes have named. Used while this node has no voter list.
         var hearsay: [NodeID] = []
     }
 
@@ -99,7 +97,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     let configuration: ClusterLogConfiguration
     var random: Xoshiro256
     package internal(set) var nodeGeneration: NodeGeneration
-    /// The generation of this process before this one; it still has what that one had.
+    /// The previous generation of this process, whose items it still has.
     var earlierGeneration: UInt64?
     /// The last generation of the previous process, if this one has its items.
     package var predecessor: NodeGeneration?
@@ -123,11 +121,11 @@ package struct ClusterLog: ~Copyable, Sendable {
     var leaseVoter: LeaseVoter
     private var silenceWatch: SilenceWatch
     private(set) var overload = OverloadWatch()
-    /// Until when this node, which began the log and votes alone, gives no lease that rests on it alone.
+    /// Until then, a founder that is the sole voter grants no lease that depends on its vote alone.
     private var foundingUntil: Instant?
     private var lease: ServingLease
     private var readIndex = ReadIndex<ReadConfirmation>()
-    /// A lease that was given lasts, also where the voters change meanwhile: they wait for it.
+    /// When the granted lease expires. It stays valid through a change of voters, which waits for it.
     private(set) var leaseGiven = Instant(nanoseconds: 0)
     /// Voters that answered a ping lately.
     private var contacts: [Contact] = []
@@ -144,9 +142,9 @@ package struct ClusterLog: ~Copyable, Sendable {
     var leaderState: LeaderState?
 
     var branching: Branching
-    /// Whether this node may go on without a majority, where the configuration says after how long.
+    /// Whether this node may fork the log after `branchMilliseconds` without a quorum.
     package var mayBranch = true
-    /// How this node came to the log, until it is part of it.
+    /// Set while this node is joining the log.
     package internal(set) var arrival: Arrival?
 
     /// When this log was started, and the time of the latest call.
@@ -207,7 +205,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         let isFounding = stored == StoredLog(stored.snapshot) && stored.snapshot.isFounding
         leaseVoter = LeaseVoter(started: now, isNew: isFounding)
         if isFounding, stored.snapshot.voters.current == [nodeGeneration.node] {
-            // No longer than such leases would last: then it is no gain.
+            // Waiting longer than such a lease would last gains nothing.
             foundingUntil = now.advanced(byMilliseconds: configuration.leases.expiryMilliseconds)
         }
         leaseVoter.note(stored.segment)
@@ -233,7 +231,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         // An empty log may have been cleared or lost while this node was a voter.
         if stored.snapshot.index == 0 || arrival != nil { raft.forget() }
         if let contact = arrival?.contact { feed.hearsay = [contact] }
-        // The others may have gone on without it.
+        // The others may have forked the log while this node was down.
         if stored.snapshot.index > 0, table.branches.all.last?.founder != nodeGeneration { inquire(now) }
     }
 
@@ -279,22 +277,22 @@ package struct ClusterLog: ~Copyable, Sendable {
         return table
     }
 
-    // MARK: What there is to know
+    // MARK: Queries
 
     package var id: NodeID { nodeGeneration.node }
 
     package var pace: ClusterPace { ClusterPace(members: members.count) }
 
-    /// Whether somebody has spoken who has a log, while this node has none.
+    /// For a node without a log: whether it has heard from a node that has one.
     package var hasHeardOfOthers: Bool { arrival != nil || !feed.hearsay.isEmpty || !contacts.isEmpty }
 
-    /// Whether this node's disk does not keep the log any more.
+    /// Whether writing the log to this node's disk has failed.
     package var hasStorageFailed: Bool { raft.hasStorageFailed }
 
     /// How long a recent sync of the log took, or the one in flight has taken so far.
     package var syncMilliseconds: UInt64 { raft.syncMilliseconds(now: present) }
 
-    /// Until when this node may serve; the beginning of time where it may not.
+    /// Until when this node may serve; instant zero if it may not.
     package var leaseUntil: Instant {
         // The entry that records a return from another branch ends this generation and discards what it has stored.
         let isInBranch = branching.inquiry == nil && !branching.isOver && arrival?.emptied == nil
@@ -305,14 +303,14 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Who leads the voters, as far as this node knows.
     package var leader: NodeID? { isVoter ? raft.leader : leaderByHearsay }
 
-    /// Whether those vote who should: until then a new cluster does not survive every node.
+    /// Whether the voters are the desired ones. Until then, a new cluster may not survive the loss of one node.
     package var hasItsVoters: Bool {
         !appliedVoters.isJoint
             && appliedVoters.current == VoterChoice.next(after: appliedVoters.current, among: candidates)
     }
 
-    /// Whether the others have no quorum without this node, and others are to vote: it must not end before
-    /// they do. Where nobody can take its place, waiting is in vain.
+    /// Whether this voter must stay until it is replaced, because the others have no quorum without it. False if the
+    /// voters are not going to change.
     package var hasVoteToPassOn: Bool {
         func stays(_ voter: NodeID) -> Bool {
             guard voter != id, isInContact(with: voter) else { return false }
@@ -440,7 +438,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             answerPull(after: after, snapshotIndex: index, bytes, from: sender.node, now, &effects)
         case .voters(let voters):
             feed.hearsay = voters
-            // Not at once: those may know no better.
+            // Not at once: the named nodes may only refer this node onward too.
             feed.nextPull = now.advanced(byMilliseconds: pace.searchMilliseconds)
         case .entries(let segment): take(segment, from: sender.node, now)
         case .snapshot(let part): take(part, from: sender.node, now)
@@ -472,7 +470,7 @@ package struct ClusterLog: ~Copyable, Sendable {
                 $0.stored(now: now, effects: &$1)
             }
         }
-        // The end of a generation waits for when the voters answered it last.
+        // The leader needs the time of this voter's last answer to compute when a fenced lease expires.
         if leaseVoter.isEndingAny { reportSilences(now, &effects) }
         finish(now, &effects)
     }
@@ -483,7 +481,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         finish(now, &effects)
     }
 
-    /// The connection to a node has ended: its process may be gone. If it led, the voters need not wait for its silence.
+    /// A connection closed, so that process may be gone. If it was the leader, voters skip the election timeout.
     package mutating func noteDisconnection(of node: NodeID, now: Instant) {
         raft.noteRefusal(of: node, now: now)
         if isVoter { overload.noteDisconnection(of: node, now: now) }
@@ -503,7 +501,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         nextOwnProposal = now
     }
 
-    /// Asks for the lease now: somebody wants to know whether the voters still answer.
+    /// Makes the next lease ping due at once, to find out whether the voters still answer.
     package mutating func renewLease() { ping.hasten(to: Instant(nanoseconds: 0)) }
 
     /// The same for a caller that may ask in every tick. Slow voters make all members ask, so a large cluster allows one extra
@@ -530,7 +528,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         renewLease()
     }
 
-    /// What gossip tells changed: who the members are, this node among them, and who should have each slice.
+    /// Updates the member list, which includes this node, and the desired placement.
     package mutating func update(members: [LogMember], desired: DesiredOwners, now: Instant) {
         let returned = members.filter { member in
             guard !member.isDown, let old = self.member(member.nodeGeneration.node) else { return false }
@@ -546,21 +544,20 @@ package struct ClusterLog: ~Copyable, Sendable {
         mayHaveLostSlices = true
     }
 
-    /// Wants entries recorded, together. Whether they were shows in the table. They may be lost, so who wants something
-    /// asks again as long as it is not decided; coming twice does no harm.
+    /// Proposes entries as one command; the table shows the outcome. Proposals may be lost, so the caller repeats them
+    /// until they are decided. Duplicates are harmless.
     package mutating func propose(_ entries: [TableEntry], now: Instant, effects: inout [ClusterLogEffect]) {
         _ = record(entries, now, &effects)
         finish(now, &effects)
     }
 
-    /// The generation that ended serves nothing any more: the next one of this process begins, and still has what that
-    /// one had.
+    /// Begins this process's next generation, which keeps the items. The previous one must have stopped serving.
     package mutating func beginNextGeneration(generation: UInt64, now: Instant) {
         precondition(
             generation > nodeGeneration.generation,
             "generation \(generation) after \(nodeGeneration.generation)"
         )
-        // What it had in another branch is nothing to go on with.
+        // Items from another branch must not be resumed.
         earlierGeneration = table.branches.hasReturned(nodeGeneration) ? nil : nodeGeneration.generation
         nodeGeneration.generation = generation
         predecessor = nil
@@ -573,7 +570,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         look = Routine(due: now)
     }
 
-    /// Before an orderly end: another voter takes the lead, if this node has it. Nothing is to be waited for.
+    /// Transfers leadership to another voter before a graceful stop. The caller need not wait for it.
     package mutating func handOffLead(now: Instant, effects: inout [ClusterLogEffect]) {
         withRaft(now, &effects) { $0.handOff(to: nil, now: now, effects: &$1) }
         finish(now, &effects)
@@ -593,7 +590,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         return nil
     }
 
-    /// Lets the log do something, and does what it wants done.
+    /// Calls Raft and handles its effects.
     @discardableResult
     mutating func withRaft<Result>(
         _ now: Instant,
@@ -627,7 +624,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
-    /// Applies a committed entry, if it is the next one: it may have come on another way already.
+    /// Applies a committed entry if it is the next one. It can arrive through both Raft and the feed.
     mutating func apply(_ entry: LogEntry, at index: UInt64, _ now: Instant) {
         guard index == appliedIndex + 1, unreadable == nil else { return }
         switch entry.content {
@@ -655,7 +652,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
-    /// Puts a snapshot in the place of the table, if that has not gone further.
+    /// Replaces the table with a snapshot, unless the table is newer.
     mutating func restore(_ snapshot: LogSnapshot) {
         guard snapshot.index > appliedIndex else { return }
         guard let table = try? Self.table(of: snapshot, configuration) else {
@@ -801,12 +798,12 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
-    /// Tells the leader whom this voter has not answered for long, and when it answered those last whose generation ends.
+    /// Reports overdue generations to the leader, and the time since this voter last answered those being fenced.
     private mutating func reportSilences(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         silenceWatch.advance(to: now, voters: raft.newestVoters, leader: raft.leader)
         guard isVoter, let leader = raft.leader else { return }
         var silences: [SilenceReport.Silence] = []
-        // Only what this leader's log certainly has: other ends may be cut off again, and their generations be answered.
+        // Only fences that the leader's log certainly has. Others may be truncated, and pings answered again.
         let ending = leaseVoter.endings(through: raft.acknowledgedIndex) + table.unfinishedEnds
         for nodeGeneration in ending {
             let silence = leaseVoter.silenceMilliseconds(of: nodeGeneration, now: now)
@@ -831,7 +828,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
-    // MARK: The own generation
+    // MARK: This node's generation
 
     /// This node has become the leader. What it proposed about its own generation before was lost.
     mutating func retryOwnGeneration(_ now: Instant) {
@@ -840,7 +837,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         look.hasten(to: now)
     }
 
-    /// Has the own generation recorded, where the log does not know it.
+    /// Proposes this node's generation if the log does not have it yet.
     private mutating func lookAfterOwnGeneration(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard appliedIndex > 0, nextOwnProposal <= now else { return }
         if let arrival, let emptied = arrival.emptied, !table.branches.hasReturned(nodeGeneration) {
@@ -850,11 +847,11 @@ package struct ClusterLog: ~Copyable, Sendable {
             _ = record([.comeBack(nodeGeneration, emptied: emptied, lost: lost)], now, &effects)
             return
         }
-        // A generation that no majority answers would be ended again, and so would the one after it.
+        // Without contact to a quorum, this generation would be fenced again, and so would the next.
         guard table.slot(of: nodeGeneration) == nil, !table.hasEnded(nodeGeneration), branching.inquiry == nil, isLed
         else { return }
         nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
-        // The second does nothing where the first did.
+        // `begin` has no effect if `resume` succeeds.
         let begin = TableEntry.begin(nodeGeneration)
         var entries = earlierGeneration.map { [TableEntry.resume(nodeGeneration, after: $0), begin] } ?? [begin]
         if let predecessor, !table.branches.hasReturned(predecessor) {

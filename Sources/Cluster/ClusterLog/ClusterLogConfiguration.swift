@@ -9,19 +9,18 @@ package struct ClusterLogConfiguration: Hashable, Sendable {
     package var leases = LeaseConfiguration()
     /// Fewer than the usual ones make simulations fast.
     package var sliceCount = Slice.count
-    /// So often a voter looks whether a generation is silent, and the leader whether something is to be recorded.
+    /// The interval at which voters check for silent generations, and the leader for entries to propose.
     package var lookMilliseconds: UInt64 = 60
-    /// A node without a vote asks the voter that tells it of new entries again after this time; that one forgets it after
-    /// four such times.
+    /// A non-voter repeats its pull after this time. The voter drops a pending pull after four times as long.
     package var pullMilliseconds: UInt64 = 500
-    /// What a node wants recorded of its own generation is asked for again after this time.
+    /// The retry interval for a node's proposals about its own generation.
     package var retryMilliseconds: UInt64 = 200
     /// After this long without a quorum, a node continues in a branch of the log; nil for never.
     package var branchMilliseconds: UInt64?
     /// Bytes of commands after which a snapshot takes their place. More: fewer writes of the whole table, and a longer
     /// start.
     package var snapshotBytes = 4 * 1024 * 1024
-    /// So many runs of slices one entry gives to owners at most: the rest goes with the next one.
+    /// The most runs of slices that one entry assigns. The rest goes into the next entry.
     package var assignmentsMax = 1000
 
     /// Only simulations and tests switch a rule off.

@@ -2,7 +2,7 @@ package import ClusterCore
 package import Raft
 package import SliceTable
 
-/// What nodes say to each other about the log. All may be lost, doubled, late and out of order.
+/// A message of the cluster log. It may be lost, duplicated, delayed or reordered.
 package struct ClusterLogMessage: Hashable, Sendable {
     /// The branch that the sender is in; 0 where it has no log yet.
     package var branch: UInt64
@@ -18,7 +18,7 @@ package struct ClusterLogMessage: Hashable, Sendable {
 }
 
 package enum ClusterLogContent: Hashable, Sendable {
-    /// Among voters, and those who are to vote.
+    /// Between voters, including prospective ones.
     case raft(RaftMessage)
     /// From every node to all voters. `isVoting`: whether the sender takes itself for one. `isStranded`: whether it had a
     /// lease and has none now.
@@ -26,30 +26,30 @@ package enum ClusterLogContent: Hashable, Sendable {
     case pong(LeasePong)
     /// From a voter to the leader.
     case silences(SilenceReport)
-    /// From who has no vote: the committed entries after an index are wanted, now or when there are some, or the
-    /// snapshot that covers them, from a byte on.
+    /// A long poll for the committed entries after an index, or for the snapshot that covers them, starting at a byte
+    /// offset.
     case pull(after: UInt64, snapshotIndex: UInt64, snapshotBytes: UInt64)
-    /// The answer of who has no vote itself: ask one of these.
+    /// A reply to a pull that redirects it to one of these nodes.
     case voters([NodeID])
     /// Committed entries.
     case entries(LogSegment)
-    /// The entries that were asked for are gone; this stands for them.
+    /// Sent instead of entries that have been compacted.
     case snapshot(SnapshotPart)
     /// The sender hears no quorum, and has applied the log up to an index.
     case lonely(appliedIndex: UInt64)
-    /// Which branch are you in? The answer has the number.
+    /// Asks for the receiver's branch. The reply repeats the number.
     case inquiry(UInt64)
     case lineage(Lineage)
 }
 
-/// The branches that a node's log came through.
+/// The branch history of a node's log.
 package struct Lineage: Hashable, Sendable {
-    /// Of the inquiry that this answers; 0 where nobody asked.
+    /// The number of the inquiry that this answers; 0 if unsolicited.
     package var number: UInt64
     package var branches: [Branch]
     /// Whether the node hears a majority of its voters.
     package var isLed: Bool
-    /// What the sender's branch recorded when it met that of the receiver; nil where it has not.
+    /// The weight that the sender's branch has recorded against the receiver's; nil if there is none yet.
     package var weight: UInt32?
 
     package init(number: UInt64, branches: [Branch], isLed: Bool, weight: UInt32?) {

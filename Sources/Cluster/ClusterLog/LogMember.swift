@@ -5,11 +5,11 @@ import SliceTable
 /// A member as gossip reports it to the log. Nodes that have left are not included.
 package struct LogMember: Hashable, Sendable {
     package var nodeGeneration: NodeGeneration
-    /// What fails together with the node; empty: the node fails alone.
+    /// The node's failure domain; if empty, the node is a domain of its own.
     package var zone: String
     /// Whether it has been a full member for long enough to vote.
     package var isSettled: Bool
-    /// Whether it is down: nobody waits for what only it has.
+    /// Whether it is down, so that slices whose last replica it had may start empty.
     package var isDown: Bool
     /// Whether it has been down for so long that another takes its place as a voter.
     package var isGone: Bool
@@ -33,16 +33,16 @@ package struct LogMember: Hashable, Sendable {
     }
 }
 
-/// Who should have each slice, by the ring.
+/// The desired placement of all slices.
 package struct DesiredOwners: Hashable, Sendable {
     /// Those who own slices.
     package let owners: [NodeGeneration]
     /// How many owners a slice has.
     package let width: Int
-    /// For each slice the places in `owners` of those who should have it, whoever should serve first.
+    /// For each slice, `width` indices into `owners`, starting with the preferred primary.
     package let places: [UInt16]
 
-    /// Nobody should have anything.
+    /// The placement of an empty ring.
     package static let none = DesiredOwners(owners: [], width: 0, places: [])
 
     package init(owners: [NodeGeneration], width: Int, places: [UInt16]) {

@@ -1,23 +1,23 @@
 package import ClusterCore
 package import SliceTable
 
-/// What a node wants recorded of its slices, until it is decided.
+/// A node's undecided proposals about its slices.
 ///
-/// Thousands of slices change together when a node comes or goes. What they want of the same node, known at the same
-/// index, goes as one entry with runs of slices. Proposals may be lost, so they are made again until the log has decided
-/// them; the table sees to it that the second time does nothing.
+/// Thousands of slices change together when a node joins or leaves. Proposals of one kind with the same replica and
+/// known index become one entry with runs of slices. They may be lost, so they are repeated until the log has decided
+/// them. The table ignores duplicates.
 ///
 /// The table lets a few slices of a node move at a time (`SliceTable.transfersMax`). No more are proposed: each entry costs
 /// every node a look at all slices that it names.
 package struct ProposalBook: Sendable {
     private struct Open: Sendable {
         var proposal: ServingState.Proposal
-        /// When to make it again.
+        /// When to send the proposal next.
         var due: Instant
         var wasMade = false
     }
 
-    /// What slices share that go as one entry.
+    /// The key by which proposals are batched into one entry.
     private struct Subject: Hashable {
         var kind: ServingState.Proposal.Kind
         var replica: NodeSlot
@@ -55,7 +55,7 @@ package struct ProposalBook: Sendable {
         return slices
     }
 
-    /// What a slice wants now; nil where it wants nothing, or has what it wanted.
+    /// Sets a slice's pending proposal; nil if it has none or it has been decided.
     package mutating func note(_ proposal: ServingState.Proposal?, of slice: Int, now: Instant) {
         guard let proposal else {
             guard open[slice] != nil else { return }

@@ -45,7 +45,7 @@ enum FairShare {
         }
     }
 
-    /// Pours `ownerCount` wholes into the open vessels in proportion to their weights; a vessel holds at most one whole.
+    /// Distributes `ownerCount` times `whole` among the `open` entries by weight, with at most `whole` for each.
     private static func pour(_ ownerCount: Int, by weights: [UInt64], into open: [Bool]) -> [UInt64] {
         var open = open
         var shares = [UInt64](repeating: 0, count: weights.count)
@@ -75,7 +75,7 @@ enum FairShare {
     }
 }
 
-/// The least and the most slices that a member may own: within 3 % of its share, and always a neighbour of it.
+/// The bounds on a member's slice count: within 3 % of its share, but always including the adjacent integers.
 struct ShareBounds {
     /// How far a count may stray from its share, in percent.
     static let strayPercentMax: UInt64 = 3

@@ -10,11 +10,11 @@ struct Placement {
     private static let correctionsMax = 16
     /// How far a count may be from its share before it is corrected, in thousandths; just inside the walk's bounds.
     private static let nearThousandths: UInt64 = 29
-    /// Bits of chance below the logarithm in a score.
+    /// Random tie-breaking bits below the logarithm in a score.
     private static let chanceBits: Int32 = 8
     /// One doubling of a rate, in the units of scores.
     private static let doubling: Int32 = 1 << 24
-    /// The head start of a node that belongs to every slice: nobody is faster by 2^64.
+    /// The head start of a node that must own every slice: a factor of 2^64, which no other node reaches.
     private static let unbeatable: Int32 = 64 * doubling
     /// The range in which other head starts are kept.
     private static let headStarts: ClosedRange<Int32> = (-40 * doubling)...(40 * doubling)
@@ -154,7 +154,7 @@ extension Placement {
     ) {
         let least = bounds?.map(\.least) ?? [Int](repeating: 0, count: memberCount)
         let most = bounds?.map(\.most) ?? [Int](repeating: .max, count: memberCount)
-        // How many places are still needed to bring everybody to the least, and how many are left.
+        // The places still needed to bring every member to its lower bound, and the places left.
         var needed = bounds == nil ? 0 : zip(least, counts).reduce(0) { $0 + max(0, $1.0 - $1.1) }
         var left = Slice.count * places.count
         for slice in 0..<Slice.count {

@@ -40,7 +40,7 @@ package struct RingMember: Hashable, Sendable {
     package var id: NodeID
     /// Share of the load beside the others', in thousandths: 1...100,000; 1,000 is the usual node.
     package var weight: UInt32
-    /// What fails together with the node (a rack, a site); empty: the node fails alone.
+    /// The node's failure domain, such as a rack or a site; if empty, the node is a domain of its own.
     package var zone: String
 
     package init(id: NodeID, weight: UInt32 = 1000, zone: String = "") {

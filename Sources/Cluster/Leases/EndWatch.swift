@@ -2,13 +2,13 @@ package import ClusterCore
 package import Raft
 import SliceTable
 
-/// The leader's part: it knows when a generation that has ended is over, so that its successors may begin.
+/// Computes at the leader when a fenced generation's lease has certainly expired, so that its successors may serve.
 ///
 /// It is valid for one term of one leader. A new leader starts with an empty one.
 package struct EndWatch: Sendable {
     private struct End: Sendable {
         var nodeGeneration: NodeGeneration
-        /// When each voter that has the entry answered the generation last, at the latest.
+        /// For each voter that has the fence entry, an upper bound on when it last answered the generation.
         var answers: [(voter: NodeID, at: Instant)] = []
         var committed: Instant?
     }
@@ -30,8 +30,8 @@ package struct EndWatch: Sendable {
         }
     }
 
-    /// A voter has the end of a generation in its log, in this leader's term, and last answered the generation so long
-    /// before it said so. It answers it no more while the term lasts.
+    /// Records a voter's report, in this term, that it has the fence entry and how long ago it last answered the
+    /// generation. The voter will not answer it again in this term.
     package mutating func note(
         _ nodeGeneration: NodeGeneration,
         silenceMilliseconds: UInt64,
@@ -42,7 +42,7 @@ package struct EndWatch: Sendable {
         let silence = nanoseconds.overflow ? now.nanoseconds : min(nanoseconds.partialValue, now.nanoseconds)
         let at = Instant(nanoseconds: now.nanoseconds - silence)
         update(nodeGeneration) { end in
-            // What is said again, and arrives later, only seems to be later.
+            // Network delay only makes the estimate later, so the earliest one is kept.
             if let index = end.answers.firstIndex(where: { $0.voter == voter }) {
                 end.answers[index].at = min(end.answers[index].at, at)
             } else {
@@ -61,14 +61,14 @@ package struct EndWatch: Sendable {
         ends.removeAll { $0.nodeGeneration == nodeGeneration }
     }
 
-    /// When a generation is over for certain; nil while its end is not committed.
+    /// When a generation's lease has certainly expired; nil while its fence is not committed.
     ///
     /// - Parameter voters: the newest lists in the leader's log.
     package func isOver(_ nodeGeneration: NodeGeneration, _ voters: VoterLists) -> Instant? {
         guard let end = ends.first(where: { $0.nodeGeneration == nodeGeneration }), let committed = end.committed else {
             return nil
         }
-        // Any majority will do, so the one that fell silent first: its latest answer, as a time before `distantFuture`.
+        // Any quorum suffices, so take the one that stopped answering first. Times are inverted for `quorumValue`.
         let earliness = voters.quorumValue { voter in
             end.answers.first { $0.voter == voter }.map { UInt64.max - $0.at.nanoseconds } ?? 0
         }

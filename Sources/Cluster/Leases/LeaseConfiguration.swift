@@ -5,7 +5,7 @@ package struct LeaseConfiguration: Hashable, Sendable {
     /// A node serves for so long after it sent a ping that a quorum answered. Longer: fewer pings, and
     /// a slower takeover.
     package var leaseMilliseconds: UInt64 = 700
-    /// A node pings all voters so often.
+    /// The interval between a node's pings to all voters.
     package var pingMilliseconds: UInt64 = 200
     /// A node that a quorum of voters has not reached for this long is fenced, unless the log records another delay.
     package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
@@ -14,7 +14,7 @@ package struct LeaseConfiguration: Hashable, Sendable {
     /// How much faster one node's clock may run than another's, in thousandths. chrony slews a clock by up to a twelfth,
     /// and two clocks may be slewed in opposite directions: 13/11.
     package var driftPermille: UInt64 = 182
-    /// What is added for the grain of clocks and timers.
+    /// A margin for the resolution of clocks and timers.
     package var marginMilliseconds: UInt64 = 5
 
     package init() {}
@@ -22,8 +22,8 @@ package struct LeaseConfiguration: Hashable, Sendable {
     /// A node that has been silent for this long has missed a ping.
     package var overdueMilliseconds: UInt64 { pingMilliseconds + pingMilliseconds / 2 }
 
-    /// From a voter's last answer, by another clock than the generation's, until the generation can have no lease from
-    /// it any more.
+    /// The time from a voter's last answer until a lease based on it has certainly expired, as measured on another
+    /// node's clock.
     package var expiryMilliseconds: UInt64 {
         leaseMilliseconds + (leaseMilliseconds * driftPermille + 999) / 1000 + marginMilliseconds
     }

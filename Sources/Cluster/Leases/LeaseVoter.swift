@@ -2,13 +2,13 @@ package import ClusterCore
 package import Raft
 package import SliceTable
 
-/// A voter's part: it answers pings, and knows whom it answered when.
+/// A voter's side of leases: it answers pings, and records when it last answered each node.
 ///
 /// A generation whose end is in the voter's log gets no answer, whether that entry is committed or not.
 package struct LeaseVoter: Sendable {
     private let started: Instant
-    /// The lists that the last answer named, when it was given, and when the last one before it that named others. Nil:
-    /// never.
+    /// The voter lists in the last answer, the time of that answer, and the time of the last answer with different
+    /// lists. Nil if there was none.
     private var naming: (voters: VoterLists?, last: Instant?, others: Instant?)
     private struct Answer {
         var generation: UInt64
@@ -21,16 +21,16 @@ package struct LeaseVoter: Sendable {
     private var ends: [(index: UInt64, nodeGeneration: NodeGeneration)] = []
 
     /// - Parameters:
-    ///   - started: since when this process runs. Whom an earlier one answered is not known, so all generations count
-    ///     as answered at that moment.
+    ///   - started: when this process started. An earlier process's answers are unknown, so all generations count as
+    ///     answered at that moment.
     ///   - isNew: there was no earlier one: the log begins here.
     package init(started: Instant, isNew: Bool = false) {
         self.started = started
         naming = (nil, isNew ? nil : started, nil)
     }
 
-    /// The log has other entries from here on. Must be called before they are acknowledged: with the effect that stores
-    /// them.
+    /// Notes the fences in new or overwritten entries. Call it with the effect that stores them, before they are
+    /// acknowledged.
     package mutating func note(_ segment: LogSegment) {
         ends.removeAll { $0.index > segment.previousIndex }
         for (offset, entry) in segment.entries.enumerated() {
@@ -43,7 +43,7 @@ package struct LeaseVoter: Sendable {
         }
     }
 
-    /// The table has the entries up to here, and knows which generations have ended by them.
+    /// Drops the fences up to an applied index, since the table now has them.
     package mutating func forgetEnds(through index: UInt64) {
         ends.removeAll { $0.index <= index }
     }
@@ -76,7 +76,7 @@ package struct LeaseVoter: Sendable {
         committed: Instant,
         _ configuration: LeaseConfiguration
     ) -> Instant {
-        // Without the only old voter there was no lease, so it knows. Others may have answered until the lists were committed.
+        // A sole old voter took part in every lease. Other voters may have answered until the lists were committed.
         let last = voters.current == [own] ? (naming.voters == voters ? naming.others : naming.last) : committed
         return last.map { max(committed, $0.advanced(byMilliseconds: configuration.expiryMilliseconds)) } ?? committed
     }

@@ -8,9 +8,9 @@
 // in the log of a majority, it gets no majority of answers any more, and the last lease runs out. How long that takes
 // is known from when the voters last answered (`EndWatch`).
 //
-// The voters change meanwhile. A majority of yesterday's list might miss a majority of today's. So a voter's answer names
-// the newest lists in its log, committed or not, and a lease needs a majority of those too; and while the voters change,
-// both lists stay in force until every lease from the time before has run out.
+// The voters can change, and a majority of the old list need not overlap one of the new. So a voter's answer names the
+// newest lists in its log, committed or not, and a lease needs a majority of those too. During a change, both lists
+// stay in force until all earlier leases have expired.
 //
 // All instants are by a clock that goes on while the machine sleeps.
 
@@ -34,7 +34,7 @@ package struct ServingLease: Sendable {
     private var lastNumber: UInt64 = 0
     /// Pings that may still be answered, oldest first.
     private var pings: [(number: UInt64, sent: Instant)] = []
-    /// One a voter.
+    /// At most one per voter.
     private var answers: [Answer] = []
 
     package init(_ configuration: LeaseConfiguration) {
@@ -62,7 +62,7 @@ package struct ServingLease: Sendable {
     /// Forgets all answers, and ignores later ones to the pings sent so far.
     package mutating func void() { (pings, answers) = ([], []) }
 
-    /// All whom the answers so far name as voters: the log may have lists that this node has not applied.
+    /// All voters named in the answers so far. The log may have lists that this node has not applied.
     package var namedVoters: [NodeID] { answers.flatMap(\.voters.all) }
 
     /// Until when the node may serve; nil where no lease was given yet. It may be over.

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-// The start of a datagram on its own, for whoever carries datagrams between the same two nodes and need not repeat it.
+// Separate access to the header, so that a transport between two fixed nodes need not repeat it.
 
 extension GossipDatagram {
     /// The sender of a datagram: a node, its generation and its cluster.
@@ -32,7 +32,7 @@ extension GossipDatagram {
         }
     }
 
-    /// Who says a datagram, and to whom.
+    /// A datagram's sender and recipient.
     package struct Header: Hashable, Sendable {
         package var origin: Origin
         package var target: NodeID?
@@ -66,7 +66,7 @@ extension GossipDatagram {
         [datagram[3]] + datagram[headerBytes...]
     }
 
-    /// What `withoutHeader` took away, before the rest; nil where there is no kind.
+    /// The inverse of `withoutHeader`; nil if `rest` lacks the kind.
     package static func withHeader(_ header: Header, _ rest: [UInt8]) -> [UInt8]? {
         guard let kind = rest.first else { return nil }
         var buffer = ByteBuffer(capacity: headerBytes)

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// One datagram between members: who says it, to whom, what, and records that ride along.
+/// A gossip datagram: sender, recipient, message and piggybacked records.
 package struct GossipDatagram: Hashable, Sendable {
     /// Hash of the cluster's name; a datagram with another one changes nothing.
     package var clusterTag: UInt64
@@ -31,33 +31,33 @@ package struct GossipDatagram: Hashable, Sendable {
     package static func tag(ofCluster name: String) -> UInt64 { KeyHash.mix(KeyHash.hash(Array(name.utf8))) }
 }
 
-/// What a datagram says. A hash of 0 means "none yet": the sender is no member so far.
+/// The message of a datagram. A hash of 0 means that the sender is not a member yet.
 package enum GossipMessage: Hashable, Sendable {
-    /// Are you there? Answered by `ack`.
+    /// A direct probe. Answered by `ack`.
     case ping(GossipProbe)
     case ack(GossipProbe)
-    /// Ping that member for me. Answered by `indirectAck` or `nack`.
+    /// Asks the receiver to probe `subject`. Answered by `indirectAck` or `nack`.
     case pingRequest(sequence: UInt32, subject: NodeID)
-    /// The member that you asked for has answered me.
+    /// The subject of a `pingRequest` has answered.
     case indirectAck(sequence: UInt32)
-    /// It has not, so far; I at least am here.
+    /// The subject has not answered yet. Shows that the intermediary is reachable.
     case nack(sequence: UInt32)
-    /// News in the entries. Answered by `updated` where the sequence is not 0.
+    /// Carries updates in the entries. Answered by `updated` unless the sequence is 0.
     case update(sequence: UInt32)
-    /// The news is in; my hash now.
+    /// Acknowledges an `update`, with the membership hash after merging it.
     case updated(sequence: UInt32, hash: UInt64)
-    /// Send me your state; my hash is this. With sums, which are my hash by parts of the id space, only the records of
-    /// those parts that differ; there are none or `MemberTable.bucketCount`.
+    /// Requests the receiver's records; `hash` is the sender's. `sums` is empty, or has `MemberTable.bucketCount`
+    /// hashes of buckets of the id space. Then only the buckets that differ are requested.
     case pull(nonce: UInt32, hash: UInt64, sums: [UInt32])
-    /// A part of all records, or of those that were asked for. `parts` 0: too much for datagrams, come by TCP; with a
-    /// record aboard, ask that member instead.
+    /// One part of the reply to a pull. If `parts` is 0, the state is too large for datagrams and must be fetched over
+    /// TCP; or, if a record is attached, the pull is redirected to that member.
     case state(nonce: UInt32, part: UInt8, parts: UInt8, hash: UInt64)
     /// A node that looks for its cluster, or a member that looks for lost seeds. Answered by `helloReply` or `refuse`.
     case hello(GossipHello)
     case helloReply(GossipHello)
-    /// A majority of the seeds sees each other: form the cluster with me, if that is still your generation.
+    /// A majority of the seeds agrees. Asks the receiver to bootstrap too, if it is still in that generation.
     case form(generation: UInt64)
-    /// You cannot join, for this reason.
+    /// Refuses a join, with the reason.
     case refuse(GossipRefusal)
     /// The same as `pull` and `state`, whole, over TCP.
     case exchangeRequest(hash: UInt64)
@@ -65,7 +65,7 @@ package enum GossipMessage: Hashable, Sendable {
 }
 
 extension GossipMessage {
-    /// It comes back only if what it answers has arrived.
+    /// Whether it is a reply, and so proves that the request arrived.
     var isAnswer: Bool {
         switch self {
         case .ack, .helloReply, .updated, .indirectAck, .nack: true
@@ -73,7 +73,7 @@ extension GossipMessage {
         }
     }
 
-    /// Only who holds the cluster's state says this.
+    /// Whether it shows that the sender has the cluster's state.
     var isOfMember: Bool {
         switch self {
         case .ping(let probe), .ack(let probe): probe.hash != 0
@@ -93,7 +93,7 @@ package struct GossipProbe: Hashable, Sendable {
 
 /// The body of `hello` and `helloReply`.
 package struct GossipHello: Hashable, Sendable {
-    /// Chosen by who says `hello`, repeated in the reply; 0 asks for nothing.
+    /// Chosen by the sender of `hello` and repeated in the reply; 0 requests no reply.
     package var nonce: UInt32
     /// The sender is part of a cluster.
     package var joined: Bool
@@ -108,7 +108,7 @@ package struct GossipHello: Hashable, Sendable {
     /// Hash of the sender's list of seeds, resolved and de-duplicated; 0 where it has none.
     package var seedListHash: UInt64
     package var clusterName: String
-    /// The settings that must be equal on all nodes, to read.
+    /// The settings that must be equal on all nodes, as readable text.
     package var settings: String
     package var record: MemberRecord
     /// Release 0.4 sends none, and skips it.
@@ -149,7 +149,7 @@ package struct GossipRefusal: Hashable, Sendable {
     package var holder: NodeID
 }
 
-/// What rides along in a datagram; kinds that a reader does not know are skipped.
+/// An entry piggybacked on a datagram. Readers skip unknown kinds.
 package enum GossipEntry: Hashable, Sendable {
     /// `ageSeconds`: how long it has been a tombstone or down, so that all forget it, or take it out of the ring, at about
     /// the same time.

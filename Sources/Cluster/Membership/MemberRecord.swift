@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What the owner of a record says about itself; nobody else writes it.
+/// The state that a member reports for itself. No other node changes it.
 package enum Lifecycle: UInt8, Hashable, Sendable, CaseIterable {
     /// Resyncs and serves nothing as an owner; goes to `up` when it has taken its slices.
     case joining = 0
@@ -109,7 +109,7 @@ package struct MemberRecord: Hashable, Sendable {
     /// Votes in the cluster log, and has neither items nor clients.
     package var isWitness: Bool { weight == 0 }
 
-    /// Gone for good in this generation: left by its own word or forgotten by another's.
+    /// Whether this generation has left the cluster or was forgotten.
     package var isTombstone: Bool { lifecycle == .left || liveness == .forgotten }
 
     /// A member that is not marked down: `alive` or `suspect`, and no tombstone.
@@ -128,7 +128,7 @@ extension MemberRecord {
     /// become a crash. `forgotten` outranks every incarnation, since a tombstone is not to be refuted.
     package func merged(with other: MemberRecord) -> MemberRecord {
         precondition(id == other.id, "records of \(id) and \(other.id) do not merge")
-        // Most news is none.
+        // Most received records are already known.
         if self == other { return self }
         var result = self
         if generation != other.generation {

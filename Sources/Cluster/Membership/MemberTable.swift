@@ -7,7 +7,7 @@ struct Peer: Sendable {
     fileprivate(set) var hash: UInt64 = 0
     /// Exists exactly while the record says `suspect`.
     var suspicion: Suspicion?
-    /// Others have marked down a member that is alive by this node's record; it is asked before that counts.
+    /// A `down` report about a member that is alive in this node's view. It applies only after a probe.
     var pendingDown: PendingDown?
     /// When a tombstone is dropped; exists exactly while the record is one.
     var expires: Instant?
@@ -15,7 +15,7 @@ struct Peer: Sendable {
     var lost: Instant?
     /// When a down member was last tried, or told that it is down.
     var tried: Instant?
-    /// News on its way to it.
+    /// Updates that it has not acknowledged yet.
     var outbox: Outbox?
     /// It has shown that it holds the cluster's state, and can hand it on.
     var isInside = false
@@ -33,7 +33,7 @@ struct Peer: Sendable {
 /// A `down` that waits for the subject's own answer.
 struct PendingDown: Sendable {
     var record: MemberRecord
-    /// How long the others have held it for down.
+    /// For how long the reporter has considered it down.
     var ageSeconds: UInt32
     var deadline: Instant
 }
@@ -51,7 +51,7 @@ struct Outbox: Sendable {
         self.next = next
     }
 
-    /// Adds a member whose record changed; what is in flight about it counts no more.
+    /// Queues a member whose record changed. An update about it that is in flight no longer counts.
     mutating func add(_ id: NodeID, now: Instant) {
         if let index = ids.firstIndex(of: id) {
             ids.remove(at: index)
@@ -66,20 +66,20 @@ struct Outbox: Sendable {
     }
 }
 
-/// The other members, sorted by id, and what would be slow to find by looking at all of them: the sum of their hashes,
-/// how many are alive, of which there is something to do.
+/// The other members, sorted by id, with aggregates that avoid full scans: the sum of their hashes, the number that are
+/// alive, and the members with pending work.
 struct MemberTable: Sendable {
     /// Records change through `replaceRecord`, what is only known here through `edit`.
     private(set) var peers: [Peer] = []
-    /// The places of those with an outbox, a suspicion or a pending `down`, in ascending order: few, at most times.
+    /// The ascending indices of peers with an outbox, a suspicion or a pending `down`. Usually few.
     private(set) var pending: [Int] = []
     /// When the first tombstone is dropped.
     private(set) var firstExpiry = Instant.distantFuture
-    /// Whether `pending`, what is pending, or a number that its deadlines depend on has changed since this was set back.
+    /// Whether `pending`, the pending work or an input of its deadlines has changed since this flag was reset.
     var isPendingChanged = true
     /// Over all records that are no tombstones.
     private(set) var hashSum: UInt64 = 0
-    /// The lower halves of the same by parts of the id space, to find out cheaply where two tables differ.
+    /// The low 32 bits of that sum for each bucket of the id space, to find cheaply where two tables differ.
     private(set) var bucketSums = Array(repeating: UInt32(0), count: Self.bucketCount)
     private(set) var tombstoneCount = 0
     /// How many are alive by their records.
@@ -133,7 +133,7 @@ struct MemberTable: Sendable {
         for position in pending.indices where pending[position] > index { pending[position] -= 1 }
     }
 
-    /// Changes what is only known here of a member.
+    /// Changes a member's local, ungossiped state.
     mutating func edit<Result>(_ index: Int, _ change: (inout Peer) -> Result) -> Result {
         let wasPending = peers[index].isPending
         let expired = peers[index].expires
@@ -179,7 +179,7 @@ struct MemberTable: Sendable {
         isPendingChanged = true
     }
 
-    /// The places of those that match. Peers are large: they are looked at where they are, and not copied.
+    /// The indices of the matching peers. Peers are large, so they are borrowed, not copied.
     func indices(where condition: (borrowing Peer) -> Bool) -> [Int] {
         var found: [Int] = []
         for index in peers.indices where condition(peers[index]) { found.append(index) }
@@ -191,7 +191,7 @@ struct MemberTable: Sendable {
     }
 }
 
-/// So many a second, with a burst; counts in thousandths.
+/// A token bucket with a rate per second and a burst. It counts in thousandths of a token.
 package struct RateLimit: Sendable {
     private let perSecond: UInt64
     private let burst: UInt64
@@ -205,20 +205,20 @@ package struct RateLimit: Sendable {
         self.filled = now
     }
 
-    /// Takes one, if there is one.
+    /// Takes a token if one is available.
     package mutating func take(_ now: Instant) -> Bool {
         guard refill(now) > 0 else { return false }
         take(1)
         return true
     }
 
-    /// Takes so many, of which all must be there.
+    /// Takes `count` tokens, which must be available.
     package mutating func take(_ count: UInt64) {
         precondition(thousandths >= count * 1000, "more than there is")
         thousandths -= count * 1000
     }
 
-    /// Adds what the time since the last call brings; how many there are.
+    /// Adds the tokens earned since the last call, and returns how many are available.
     package mutating func refill(_ now: Instant) -> UInt64 {
         let milliseconds = min(now.milliseconds(since: filled), 1_000_000)
         if milliseconds > 0 {

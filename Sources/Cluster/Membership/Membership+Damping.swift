@@ -1,17 +1,17 @@
 package import ClusterCore
 
-// Damping: who goes and comes again and again moves slices each time, so it has to wait before the ring takes it back,
-// longer every time (the idea of route flap damping, RFC 2439).
+// Damping: a member that repeatedly fails and returns moves slices each time, so it must wait before it reenters the
+// ring, longer every time (as in route flap damping, RFC 2439).
 //
-// The ring must be the same everywhere, so the wait is not each observer's own: the owner says in its record that it is
-// damped, together with the refutation that brings it back, and takes that back when the wait is over. All that know
-// the record leave the member out. It is a settled member meanwhile: it has its vote, and asks primaries for its clients.
+// The ring must be the same everywhere, so observers do not time the wait. The member marks its own record as damped,
+// together with its refutation, and clears the mark after the wait. All nodes with that record leave it out of the
+// ring. It remains a full member meanwhile: it keeps its vote and forwards its clients' requests.
 
-/// What others say of this node that it has to answer: an accusation, or more than it ever said itself.
+/// Gossip about this node that it must refute: an accusation, or counters higher than its own.
 struct OwnWord: Sendable {
     var incarnation: UInt32
     var sequence: UInt32
-    /// `alive` where it accuses of nothing.
+    /// `alive` if it is not an accusation.
     var liveness: Liveness
     var ageSeconds: UInt32
 
@@ -23,19 +23,19 @@ struct OwnWord: Sendable {
     }
 }
 
-/// What a node remembers of its own comings and goings.
+/// A node's history of its own failures and returns.
 struct FlapDamping: Sendable {
     /// How often the wait has doubled; falls by one for each calm interval.
     private(set) var steps = 0
     private var markedDownAt: Instant?
-    /// When the record says no longer that it is damped; nil while it does not.
+    /// When damping ends; nil if this node is not damped.
     private(set) var until: Instant?
     private var wait: UInt64 = 0
     /// The end of the last stall in which the others may have marked this node down, and its length.
     var stall: (endedAt: Instant, milliseconds: UInt64)?
-    /// What is to be answered, and when.
+    /// A deferred refutation, and when it is due.
     private(set) var word: (said: OwnWord, due: Instant)?
-    /// When another member came back last that this node had marked down.
+    /// When a member that this node had marked down last returned.
     var othersReturnedAt: Instant?
 
     /// The others had marked this node down; returns for how many milliseconds it waits if the ring had dropped it.
@@ -56,7 +56,7 @@ struct FlapDamping: Sendable {
         until = now.advanced(byMilliseconds: milliseconds)
     }
 
-    /// The wait begins anew: it is one for calm.
+    /// Records a pause of this process. It restarts the damping wait, which must pass without pauses.
     mutating func stalled(milliseconds: UInt64, _ now: Instant) {
         stall = (now, milliseconds)
         if until != nil { until = now.advanced(byMilliseconds: wait) }
@@ -84,13 +84,13 @@ struct FlapDamping: Sendable {
 }
 
 extension Membership {
-    /// For so long after a member came back, or this node woke, an accusation is put down to that.
+    /// For this long after a member's return or this node's pause, an accusation is attributed to that event.
     private static let absenceMemoryMilliseconds: UInt64 = 10_000
 
-    /// When this node answers what others say of it; nil: at once.
+    /// When this node refutes gossip about itself; nil for at once.
     ///
-    /// On waking from a stall so long that it may be out of the ring, a node first finds what was said when it fell
-    /// asleep, that it is suspect. To refute that would bring it back undamped, so it listens for a moment.
+    /// After a pause long enough to drop it from the ring, a node first reads old datagrams that only suspect it.
+    /// Refuting those would bring it back undamped, so it briefly waits for newer ones.
     func answerDue(_ now: Instant) -> Instant? {
         if let word = damping.word { return word.due }
         let listening = configuration.probeIntervalMilliseconds / 4
@@ -102,15 +102,15 @@ extension Membership {
         return isLong ? now.advanced(byMilliseconds: listening) : nil
     }
 
-    /// The others have marked this node down, for `ageSeconds` by the word of whoever says so. Called before the own
-    /// incarnation rises, so that one statement refutes and damps.
+    /// Handles a report that this node has been down for `ageSeconds`. Called before the incarnation rises, so that one
+    /// update both refutes and damps.
     mutating func dampIfAway(ageSeconds: UInt32, now: Instant, effects: inout [MembershipEffect]) {
         guard configuration.dampingMilliseconds > 0 else { return }
         let wait = damping.noteDown(now, configuration)
-        // What a node finds on waking was said when it fell asleep: the time since then counts too.
+        // A report that is read after a pause dates from early in the pause, so the time since then counts too.
         let stall = recentStallMilliseconds(now)
         let absence = max(UInt64(ageSeconds) * 1000, stall - min(stall, suspicionMilliseconds))
-        // Whom the ring still has is not taken out of it for coming back.
+        // A node that is still in the ring is not removed for returning.
         let isOut = own.lifecycle == .up && absence >= configuration.ringAbsenceMilliseconds
         guard own.isDamped || (isOut && wasAway(now)) else { return }
         damping.begin(waiting: wait, now)
@@ -121,8 +121,8 @@ extension Membership {
         effects.append(.event(.damped(own.id, name: own.name)))
     }
 
-    /// Whether it was this node that was away, and not those who marked it down: after a split both sides say that of each
-    /// other, and only one of them may leave the ring.
+    /// Whether this node was the one cut off, rather than the nodes that marked it down. After a partition each side
+    /// has marked the other down, and only one of them may leave the ring.
     private func wasAway(_ now: Instant) -> Bool {
         if isUnwell || recentStallMilliseconds(now) > 0 { return true }
         var members = 1
@@ -135,7 +135,7 @@ extension Membership {
             if record.isLiving { living += 1 }
             if record.id < first.id { first = (record.id, record.isLiving) }
         }
-        // Nobody else was away: only the others saw this node go.
+        // This node has seen no other member fail, so the fault was its own.
         let hasReturned = damping.othersReturnedAt.map { isRecent($0, now) } ?? false
         if living == members, !hasReturned { return true }
         return 2 * living == members ? !first.isLiving : 2 * living < members

@@ -1,14 +1,14 @@
 package import ClusterCore
 
-/// News on its way through a large cluster: a member's record, or that somebody accuses it.
+/// An update queued for gossip in a large cluster: a member's record, or a suspicion of it.
 struct GossipItem: Sendable {
     var id: NodeID
-    /// Nil where the record is the news. An accusation goes by itself: with all that is known of the accused, each of
-    /// those that follow the first would cost a hundred bytes more, and go as many times.
+    /// Nil if the update is the record. A suspicion is sent on its own: attaching everything known about the suspect
+    /// would add a hundred bytes to every transmission of each confirmation.
     var accuser: NodeID?
-    /// How many times it is told from here.
+    /// How many transmissions remain.
     var transmits: Int
-    /// When it came up.
+    /// When it was queued.
     var since: Instant
 }
 
@@ -21,18 +21,18 @@ struct StatePull: Sendable {
     var received: UInt64 = 0
     var entries: [GossipEntry] = []
     var tries = 1
-    /// How many members have sent it on to another.
+    /// How often the pull has been redirected.
     var redirects = 0
     var deadline: Instant
 }
 
-/// A joiner's wait until it knows whom the others know.
+/// A joining node's wait for its member list to converge with the others'.
 struct JoinSettle: Sendable {
-    /// When the last member came up that was unknown.
+    /// When a new member was last discovered.
     var since: Instant
     let started: Instant
-    /// Up to two members whose hash was equal since then, or whose whole state named nobody unknown. That others go up
-    /// meanwhile, or come under suspicion, keeps hashes apart for seconds where many start at once, and matters not.
+    /// Up to two members that have since had an equal hash, or a full state without unknown members. Hashes alone can
+    /// differ for seconds in a mass start, through lifecycle changes and suspicions that do not matter here.
     private(set) var agreed: [NodeID] = []
 
     init(now: Instant) {
@@ -75,7 +75,7 @@ extension Membership {
         }
         for index in table.peers.indices {
             let record = table.peers[index].record
-            // The subject of a tombstone hears of it too, so that it ends.
+            // The subject of a tombstone gets it too, so that it stops.
             guard record.isLiving || (includingDown && record.liveness == .down && !record.isTombstone) else {
                 continue
             }
@@ -86,18 +86,18 @@ extension Membership {
         }
     }
 
-    /// Others' news: travels on in a large cluster; in a small one its origin tells all.
+    /// Passes on another node's update in a large cluster. In a small one, its origin sends it to all.
     mutating func forward(_ id: NodeID, accuser: NodeID? = nil, now: Instant) {
         if table.memberCount >= configuration.directMembersMax { enqueueGossip(id, accuser: accuser, now: now) }
     }
 
     private mutating func enqueueGossip(_ id: NodeID, accuser: NodeID?, now: Instant) {
-        // A tombstone may have had to go as soon as it came.
+        // A tombstone may have been evicted as soon as it was added.
         guard id == own.id || table.index(of: id) != nil else { return }
         let rounds = (log10Thousandths(table.memberCount + 2) + 999) / 1000
         let transmits = max(configuration.gossipTransmitsMin, 4 * Int(rounds))
         let accusers = table[id]?.suspicion?.accusers ?? []
-        // Those after the last that shortens the suspicion tell nobody anything.
+        // Further confirmations would not shorten the suspicion timeout.
         if let accuser, !accusers.prefix(configuration.suspicionConfirmations + 1).contains(accuser) { return }
         gossip.removeAll { item in
             guard item.id == id else { return false }
@@ -110,7 +110,7 @@ extension Membership {
         gossip.append(GossipItem(id: id, accuser: accuser, transmits: transmits, since: now))
     }
 
-    /// What there is to say of a member: its record, and who accuses it.
+    /// A member's record and the suspicions against it.
     private func entries(about id: NodeID, now: Instant) -> [GossipEntry] {
         if id == own.id { return [.record(own, ageSeconds: 0)] }
         guard let peer = table[id] else { return [] }
@@ -130,7 +130,7 @@ extension Membership {
         )
     }
 
-    /// What a piece of news says; nothing where it is none any more.
+    /// The entries for a queued update; none if it is obsolete.
     private func entries(of item: GossipItem, now: Instant) -> [GossipEntry] {
         if item.id == own.id { return [.record(own, ageSeconds: 0)] }
         guard let peer = table[item.id] else { return [] }
@@ -194,7 +194,7 @@ extension Membership {
         table.edit(index) { $0.outbox = outbox.ids.isEmpty ? nil : outbox }
     }
 
-    /// A datagram from a member that is held for gone: it is told so, once per probe interval, and will refute or end.
+    /// Sends a sender that is considered gone its record, once per probe interval, so that it refutes it or stops.
     mutating func tellOfItsEnd(
         _ index: Int,
         at endpoint: Endpoint,
@@ -251,7 +251,7 @@ extension Membership {
         }
     }
 
-    /// For each so many pieces of news that wait, one more datagram goes out.
+    /// One more datagram is sent for each this many queued updates.
     private static let gossipItemsPerDatagram = 32
     /// What a datagram costs beside its entries: the headers of UDP and IPv4, its own, and the sequence number.
     private static let packetBytes = 28 + GossipDatagram.headerBytes + 4
@@ -347,14 +347,14 @@ extension Membership {
         send(.pull(nonce: 0, hash: gossipedHash, sums: sums), to: endpoint, target: id, effects: &effects)
     }
 
-    /// The hash by parts of the id space.
+    /// The membership hash for each bucket of the id space.
     private var bucketSums: [UInt32] {
         var sums = table.bucketSums
         sums[MemberTable.bucket(of: own.id)] &+= UInt32(truncatingIfNeeded: ownHash)
         return sums
     }
 
-    /// Answers a pull: with the state, or where it lies apart from the requester's.
+    /// Answers a pull with the full state, or with the buckets that differ from the requester's.
     mutating func answerPull(
         nonce: UInt32,
         theirs: (hash: UInt64, sums: [UInt32]),
@@ -363,7 +363,7 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        // The backstop's question, most times: a member that knows the same.
+        // The usual case in the periodic exchange: both members have the same state.
         if nonce == 0, theirs.hash == hash { return }
         guard pullAnswerLimit.take(now) else {
             if nonce != 0 { sendOn(nonce: nonce, joiner: target, at: endpoint, effects: &effects) }
@@ -380,7 +380,7 @@ extension Membership {
         compare(theirs.hash, with: target, at: endpoint, now: now, effects: &effects)
     }
 
-    /// Names a joiner another member that can hand it the state: many that start at once shall not wait for the few
+    /// Redirects a joining node to another member that has the state, so that a mass start does not queue at the few
     /// seeds.
     private mutating func sendOn(
         nonce: UInt32,
@@ -388,7 +388,7 @@ extension Membership {
         at endpoint: Endpoint,
         effects: inout [MembershipEffect]
     ) {
-        // Blindly, and not for long: where few can, the joiner tries again later.
+        // A few random draws. If they find no such member, the joining node retries later.
         for _ in 0..<16 where !table.peers.isEmpty {
             let index = Int.random(in: table.peers.indices, using: &random)
             let record = table.peers[index].record
@@ -489,7 +489,7 @@ extension Membership {
             }
         case .exchangeReply:
             if stage == .seeking {
-                // Only who was asked brings a seeking node into a cluster.
+                // A seeking node accepts a state only from the member that it asked.
                 guard let joinPull, joinPull.peer == datagram.sender else { return [] }
                 enter(with: datagram.entries, from: datagram.sender, now: now, effects: &effects)
             } else {

@@ -13,7 +13,7 @@ package import ClusterCore
 // need the seeds: it resumes as soon as another node answers, because the cluster log decides whether it may serve.
 
 extension Membership {
-    /// When silent seeds no longer hold a majority up.
+    /// When a majority stops waiting for silent seeds.
     var formationDeadline: Instant {
         // A node that remembers peers more likely belongs to a running cluster than to a new one.
         let factor: UInt64 = contacts.hasRemembered && !mayResume ? 3 : 1
@@ -44,8 +44,8 @@ extension Membership {
         finish(now, effects: &effects)
     }
 
-    /// The operator's word: form a cluster with those that answer, without a majority. Returns whether it did; a node
-    /// that is part of a cluster, or that has found one, does not.
+    /// Force bootstrap: forms a cluster with the nodes that answer, without a majority. Returns false if this node is
+    /// already part of a cluster or has found one.
     package mutating func formWithoutMajority(now: Instant, effects: inout [MembershipEffect]) -> Bool {
         guard mayFormWithoutMajority(now: now) else { return false }
         found(with: agreeing(now).map(\.record), now: now, effects: &effects)
@@ -55,7 +55,7 @@ extension Membership {
 
     /// What `formWithoutMajority` would answer.
     package func mayFormWithoutMajority(now: Instant) -> Bool {
-        // A member that answered once and is silent now holds nobody up: it may be among those that are gone for good.
+        // A member that has since gone silent does not block it, because it may be permanently lost.
         stage == .seeking && joinPull == nil && !bootstrap.isIDInUse(at: now)
             && !contacts.contacts.contains { $0.answer?.joined == true && isFresh($0.answer, now: now) }
     }
@@ -113,7 +113,7 @@ extension Membership {
         }
         let backoff: UInt64
         if isFresh(contact.answer, now: now) {
-            // It answers: asked steadily, for its view changes while it seeks.
+            // A contact that answers is polled at a fixed interval, because its view changes while it seeks.
             backoff = configuration.seedRetryMilliseconds * (contact.answer?.joined == true ? 1 : 4)
         } else if contact.backoffMilliseconds == 0 {
             backoff = configuration.seedRetryMilliseconds
@@ -214,7 +214,7 @@ extension Membership {
         }
         guard !hello.record.isTombstone else { return }
         if hello.record.name == own.name, !hello.joined, own.id > sender {
-            // Of two that seek under one name the lower id keeps it. A cluster decides by itself whom it refuses.
+            // Of two seeking nodes with one name, the lower id keeps it. A running cluster sends its own refusal.
             stop(.nameTaken(own.name, by: sender, at: endpoint), effects: &effects)
             return
         }
@@ -241,7 +241,7 @@ extension Membership {
             }
         }
         if hello.joined, isCompatible(hello.record) {
-            // Not itself, if the member there has yet to admit it: a reply is an admission, a call only an invitation.
+            // Only a reply admits this node. A member's own hello is just an invitation to ask for admission.
             if isReply {
                 beginJoining(sender, at: endpoint, effects: &effects, now: now)
             } else if joinPull == nil {
@@ -298,7 +298,7 @@ extension Membership {
             isStreamed: answering?.isStreamed == true
         )
         guard isNews else { return }
-        // It has to learn at once that it was heard, and all others that the list reads otherwise now.
+        // The sender must learn at once that it was heard, and the others that the resolved seed list has changed.
         for other in contacts.contacts.indices where contacts.contacts[other].answer != nil {
             contacts.contacts[other].nextTry = min(
                 contacts.contacts[other].nextTry,
@@ -313,7 +313,7 @@ extension Membership {
         }
     }
 
-    /// A call shows that somebody is there, and what it sees; that this node reaches it is proven by answers only.
+    /// Records an incoming hello, which shows the sender's view. Only a reply proves that this node reaches it.
     private mutating func noteCall(_ hello: GossipHello, at endpoint: Endpoint, now: Instant) {
         var isContact = false
         for index in contacts.contacts.indices {
@@ -445,7 +445,7 @@ extension Membership {
             sendHello(to: endpoint, nonce: 0, seesReceiver: false, now: now, effects: &effects)
         }
         for contact in contacts.contacts where !contact.isSelf {
-            // Seeds that are on their way themselves need not wait for their own next try.
+            // Invite the seeds that are still seeking, so that they need not wait for their next retry.
             if let record = contact.answer?.record, table[record.id] == nil {
                 sendHello(to: contact.endpoint, nonce: 0, seesReceiver: true, now: now, effects: &effects)
             }
@@ -516,7 +516,7 @@ extension Membership {
         enter(with: joinPull.entries, from: sender, now: now, effects: &effects)
     }
 
-    /// The first whole state is here: the node is part of the cluster and tells all members of itself.
+    /// Joins the cluster with the first complete state, and announces this node to all members.
     mutating func enter(
         with entries: [GossipEntry],
         from sender: NodeID,
@@ -551,7 +551,7 @@ extension Membership {
             retireMembers(replacedBy: record, at: endpoint, now: now, effects: &effects)
         }
         if isReply && isJoiner {
-            // It seeks: it is told where the cluster is, and comes by itself.
+            // The sender is seeking. A hello shows it the cluster, and it then joins by itself.
             sendHello(to: endpoint, nonce: 0, seesReceiver: true, now: now, effects: &effects)
             return
         }
@@ -645,7 +645,7 @@ extension Membership {
         from endpoint: Endpoint,
         effects: inout [MembershipEffect]
     ) {
-        // An answer to a hello of this node, and only while it seeks: nobody is talked out of a cluster.
+        // Only a seeking node heeds a refusal, and only of its own hello. A refusal never removes a member.
         guard stage == .seeking, contacts.isOwn(nonce: refusal.nonce) else { return }
         switch refusal.reason {
         case .configuration:
@@ -691,7 +691,7 @@ extension Membership {
         }
     }
 
-    /// One line per address, as long as it is among the last.
+    /// Logs a foreign cluster once per address. Only the most recent addresses are remembered.
     private mutating func logForeign(_ name: String, at endpoint: Endpoint, effects: inout [MembershipEffect]) {
         if foreignLogged.contains(endpoint) { return }
         if foreignLogged.count >= configuration.contactsMax { foreignLogged.removeFirst() }
@@ -735,7 +735,7 @@ extension Membership {
         hasResumed && contact.memberName == nil && !table.peers.contains { $0.record.cluster == contact.endpoint }
     }
 
-    // MARK: What the seeking node can say
+    // MARK: Status while seeking
 
     var seeking: MembershipSeeking {
         let now = contacts.evaluated ?? started

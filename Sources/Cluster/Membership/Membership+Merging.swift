@@ -1,7 +1,7 @@
 import ClusterCore
 
 extension Membership {
-    /// Takes one piece of news from a member.
+    /// Merges one gossip entry from a member.
     mutating func learn(
         _ entry: GossipEntry,
         from sender: NodeID,
@@ -34,8 +34,8 @@ extension Membership {
             if table.edit(index, { $0.suspicion?.add(accuser) }) == true {
                 forward(subject, accuser: accuser, now: now)
                 if table.peers[index].suspicion?.isFull == true { statistics.suspicionsConfirmed &+= 1 }
-                // A second opinion at once: it confirms within a probe, or it refutes.
-                // In a large cluster by some only, three times as many as are needed.
+                // Probe the suspect at once, to confirm or refute the suspicion. In a large cluster only a random
+                // sample of the members does so, three times as many as are needed.
                 let wanted = 3 * (configuration.suspicionConfirmations + 1)
                 if Int.random(in: 0..<aliveCount, using: &random) < wanted {
                     startProbe(of: subject, now: now, effects: &effects)
@@ -74,8 +74,8 @@ extension Membership {
         if merged.liveness == .down, known.liveness == .alive, merged.generation == known.generation,
             sender != record.id, !merged.isTombstone
         {
-            // Others have marked down whom this node does not even suspect: after a split, whole sides come in like that.
-            // The subject is asked, with the `down` report aboard, and has a probe's time to refute before it counts.
+            // Others have marked down a member that this node does not suspect, as happens to a whole side after a
+            // partition. It is probed with the report attached, and can refute it until the probe ends.
             if table.peers[index].pendingDown == nil {
                 let deadline = now.advanced(byMilliseconds: configuration.probeEndMilliseconds)
                 let pendingDown = PendingDown(record: merged, ageSeconds: ageSeconds, deadline: deadline)
@@ -88,7 +88,7 @@ extension Membership {
             if merged == known { return }
         }
         apply(merged, at: index, by: sender, now: now, ageSeconds: ageSeconds, effects: &effects)
-        // That it is suspect is on its way as an accusation.
+        // A mere change to `suspect` already spreads as a suspicion entry.
         var told = known
         told.liveness = .suspect
         if merged != told { forward(record.id, now: now) }
@@ -113,7 +113,7 @@ extension Membership {
         checkName(record, now: now, effects: &effects)
     }
 
-    /// Puts a merged record in place of the known one, with all that follows from the step.
+    /// Replaces the known record with a merged one, and handles the transition.
     mutating func apply(
         _ record: MemberRecord,
         at index: Int,
@@ -178,7 +178,7 @@ extension Membership {
         }
     }
 
-    /// What a record's state demands of what is kept beside it.
+    /// Brings a peer's local state in line with its record.
     private mutating func settle(_ index: Int, ageSeconds: UInt32, now: Instant) {
         let total = configuration.tombstoneMilliseconds
         let left = max(1, total - min(total, UInt64(ageSeconds) * 1000))
@@ -188,7 +188,7 @@ extension Membership {
             if peer.record.isTombstone {
                 peer.suspicion = nil
                 peer.pendingDown = nil
-                // One that goes still has to acknowledge nothing; what waits for it is dropped.
+                // A departed member need not acknowledge anything, so its queued updates are dropped.
                 peer.outbox = nil
                 if peer.expires == nil { peer.expires = now.advanced(byMilliseconds: left) }
                 return
@@ -213,16 +213,16 @@ extension Membership {
                 if let expires = peer.expires, expires < oldest?.expires ?? .distantFuture { oldest = (index, expires) }
             }
             guard let oldest else { return }
-            // What was to be told of it goes too: the queue holds nothing that the table lacks.
+            // Drop its queued gossip too: the queue must only name members that are in the table.
             let id = table.peers[oldest.index].record.id
             gossip.removeAll { $0.id == id }
             table.remove(at: oldest.index)
         }
     }
 
-    // MARK: The own record, from others
+    // MARK: Gossip about this node
 
-    /// Others' word about this node: refuted where it accuses, and the end where it is final.
+    /// Handles gossip about this node: refutes an accusation, or stops the node if the record is final.
     private mutating func hearOfOneself(
         _ record: MemberRecord,
         ageSeconds: UInt32,
@@ -281,7 +281,7 @@ extension Membership {
 
     // MARK: Names
 
-    /// One name, one living member. A settled member keeps it before a joining one, then the lower id.
+    /// Keeps names unique among live members. A settled member wins over a joining one, then the lower id.
     private mutating func checkName(
         _ record: MemberRecord,
         now: Instant,
@@ -296,8 +296,8 @@ extension Membership {
         }
     }
 
-    /// Lets a newcomer have its name, or returns who has it. A holder that is `down` is forgotten for it, and so is one whose
-    /// address the newcomer speaks from: an address has one process, and this one came without the other's data.
+    /// Admits a new node's name, or returns the member that uses it. That member is forgotten instead if it is `down`,
+    /// or if the new node sends from its address and so has replaced it without its data.
     mutating func admitName(
         of newcomer: MemberRecord,
         at endpoint: Endpoint,

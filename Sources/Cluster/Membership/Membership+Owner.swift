@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What became of the operator's word to forget a member.
+/// The result of an operator's request to forget a member.
 package enum ForgetOutcome: Hashable, Sendable {
     case forgotten
     /// It is alive or suspect: drain it, or stop it first.
@@ -61,7 +61,7 @@ extension Membership {
         finish(now, effects: &effects)
     }
 
-    /// Whether a node that leaves or goes down has no one left to tell.
+    /// Whether a node that leaves or stops has finished notifying the others.
     package var hasSaidFarewell: Bool {
         switch stage {
         case .stopped: true
@@ -70,7 +70,7 @@ extension Membership {
         }
     }
 
-    /// The operator's word that a `down` member will not come back: it counts in no majority any more.
+    /// Removes a `down` member at an operator's request. It no longer counts towards any majority.
     package mutating func forget(
         _ id: NodeID,
         now: Instant,

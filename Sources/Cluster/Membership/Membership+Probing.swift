@@ -1,18 +1,18 @@
 package import ClusterCore
 
-/// A question whether one member is there, by ping and then by others' pings.
+/// A probe of one member: a direct ping, then indirect pings through other members.
 struct Probe: Sendable {
     var subject: NodeID
     var generation: UInt64
     var sequence: UInt32
-    /// When others are asked; nil once they were.
+    /// When the indirect probes start; nil once they have.
     var indirectAt: Instant?
     var endsAt: Instant
-    /// Those asked that have answered neither yes nor no.
+    /// The intermediaries that have sent neither `indirectAck` nor `nack`.
     var helpers: [NodeID] = []
     /// How many were asked.
     var helperCount = 0
-    /// Until when answers are waited for that arrived by `endsAt` and are not read yet.
+    /// An extended deadline for reading replies that arrived by `endsAt`.
     var readBy: Instant?
 
     /// When the probe has failed.
@@ -27,7 +27,7 @@ struct Relay: Sendable {
     var requesterSequence: UInt32
     var subject: NodeID
     var sequence: UInt32
-    /// When the requester hears that nothing came; nil once it did.
+    /// When to send the requester a `nack`; nil once it is sent.
     var nackAt: Instant?
     var endsAt: Instant
 }
@@ -37,15 +37,15 @@ extension Membership {
     private static let probesMax = 64
     private static let relaysMax = 128
 
-    /// How many members this node holds for alive, itself included.
+    /// How many members this node considers alive, itself included.
     var aliveCount: Int { table.aliveCount + 1 }
 
-    /// The places of the living others in the table.
+    /// The table indices of the other live members.
     var livingOthers: [Int] { table.indices { $0.record.isLiving } }
 
-    /// The places of so many of the living others, by chance; fewer where there are fewer.
+    /// The table indices of up to `count` random other live members.
     mutating func randomLivingOthers(_ count: Int) -> [Int] {
-        // Drawing blindly is quick where many are alive, and does without a look at all.
+        // If most members are alive, rejection sampling is quick and avoids a full scan.
         if table.peers.count > 64, table.aliveCount >= table.peers.count / 2, count <= 8 {
             var found: [Int] = []
             while found.count < count {
@@ -93,10 +93,10 @@ extension Membership {
         )
         probes.append(probe)
         statistics.probesSent &+= 1
-        // The accused hears of it first: that gives it the most time to refute.
+        // The ping carries the accusation, which gives the member the most time to refute it.
         var entries: [GossipEntry] = []
         if !configuration.rules.tellsSuspectFirst {
-            // News spreads as all other does.
+            // The accusation spreads like any other update.
         } else if let pendingDown = peer.pendingDown {
             entries = [.record(pendingDown.record, ageSeconds: pendingDown.ageSeconds)]
         } else if peer.record.liveness != .alive {
@@ -212,8 +212,8 @@ extension Membership {
         let record = table.peers[index].record
         guard record.generation == probe.generation, record.isLiving else { return }
         statistics.probesFailed &+= 1
-        // Helpers that did not even say no make this node doubt itself; with none to ask, each failure does.
-        // A suspect's silence is no news.
+        // Intermediaries that sent no `nack` worsen local health. Without intermediaries every failed probe does,
+        // unless its subject was already suspected.
         if probe.helperCount > 0 {
             worsenHealth(by: probe.helpers.count)
         } else if record.liveness == .alive {
@@ -251,8 +251,8 @@ extension Membership {
         probeOrder.insert(id, at: Int.random(in: 0...probeOrder.count, using: &random))
     }
 
-    /// The one not tried for longest, of several the one lost last; with chance min(1, down/alive), so that in a split
-    /// at least one side always tries.
+    /// Probes the down member that was tried least recently, on a tie the one lost last. The probability is min(1,
+    /// down/alive), so that at least one side of a partition always tries.
     private mutating func probeDownMember(_ now: Instant, effects: inout [MembershipEffect]) {
         let downs = table.indices { $0.record.liveness == .down && !$0.record.isTombstone }.map { table.peers[$0] }
         guard !downs.isEmpty, Int.random(in: 0..<aliveCount, using: &random) < downs.count else { return }
@@ -277,7 +277,7 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        // Only between members: no stranger makes this node ping a third.
+        // Only for members, so that an outsider cannot make this node ping a third party.
         guard stage == .joined, relays.count < Self.relaysMax, table[requester] != nil, subject != own.id else {
             return
         }
@@ -335,8 +335,8 @@ extension Membership {
                 effects: &effects
             )
         }
-        // Counted after the pending `down` reports, which take opinions away; marking a member down takes none, for a
-        // suspect had none.
+        // Counted after the pending `down` reports, which reduce the possible confirmers. Marking a suspect down does
+        // not, because suspects are not counted.
         let opinions = opinionCount
         for index in table.pending {
             guard let suspicion = table.peers[index].suspicion, deadline(of: suspicion, opinions: opinions) <= now
@@ -351,8 +351,8 @@ extension Membership {
         }
     }
 
-    /// What lay in the inbox for more than a quarter of the probe interval shows that this node is slow, as a late clock
-    /// does.
+    /// A datagram that waited in the socket for over a quarter of the probe interval shows that this node is slow, as a
+    /// late timer does.
     mutating func noteInboxAge(_ ageNanoseconds: UInt64, now: Instant) {
         guard ageNanoseconds > 0, configuration.rules.noticesOwnPauses else { return }
         statistics.inboxAgeMaxMicroseconds = max(statistics.inboxAgeMaxMicroseconds, ageNanoseconds / 1000)
@@ -364,14 +364,14 @@ extension Membership {
         doubtOwnSpeed(now)
     }
 
-    /// One cause shows in many datagrams and in the clock too, and counts once per probe interval.
+    /// Worsens local health at most once per probe interval, since one pause delays many datagrams and timers.
     private mutating func doubtOwnSpeed(_ now: Instant) {
         guard slownessCountsFrom <= now else { return }
         slownessCountsFrom = now.advanced(byMilliseconds: configuration.probeIntervalMilliseconds)
         worsenHealth(by: 1)
     }
 
-    /// What was due while the process paused proves nothing about others.
+    /// Handles a pause of this process. Timeouts that expired during it are no evidence against other members.
     mutating func recoverFromStall(milliseconds: UInt64, now: Instant, effects: inout [MembershipEffect]) {
         statistics.stalls &+= 1
         effects.append(.event(.stalled(milliseconds: milliseconds)))
@@ -406,7 +406,7 @@ extension Membership {
 
     /// That member answered over a link: an open probe of it has succeeded, and if it is down, it hears of that at once.
     ///
-    /// After a cut links are back within a third of a second; the turn of a member that is down may come seconds later.
+    /// After a partition, links reconnect within a third of a second. The next regular probe may be seconds away.
     package mutating func reportReachable(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) {
         guard stage == .joined else { return }
         probes.removeAll { $0.subject == id }

@@ -1,13 +1,13 @@
 package import ClusterCore
 
-// Whether UDP passes, each way, now.
+// On-demand checks of UDP connectivity in each direction.
 //
-// What probes show is slow and mixed: a probe that UDP loses goes over TCP, and an answer that does not come says
-// nothing about which way failed. A check sends pings by UDP alone and listens: an answer to one of them proves both
-// ways, any other datagram by UDP the way back. The other side, told over another way, does the same, so that each way
-// is seen from its end. A check accuses nobody.
+// Probes are slow and ambiguous: they fall back to TCP, and a missing reply does not show which direction failed. A
+// check pings by UDP only. A reply proves both directions, and any other UDP datagram proves the inbound one. The other
+// node is asked over TCP to do the same, so each direction is observed at its receiver. A check never causes a
+// suspicion.
 
-/// A question whether UDP passes between this node and one member.
+/// A check of UDP connectivity between this node and one member.
 struct UDPCheck: Sendable {
     let subject: NodeID
     let number: UInt64

@@ -1,14 +1,14 @@
 // Cluster membership and failure detection.
 //
-// The problem: every node must know every other, must notice within seconds that one died, must not be talked into
-// that by a sick third, and must find the same answer as all others, with no node in charge. Heartbeats from all to all
-// cost the square of the members, and a heartbeat that is missed by one marks down a node that all others hear.
+// Without a coordinator, all nodes must agree on the members and detect a failure within seconds, and a sick node must
+// not cause false positives. All-to-all heartbeats have quadratic cost, and one observer's missed heartbeat would mark
+// down a node that all others hear.
 //
-// The idea is SWIM (Das, Gupta, Motivala, 2002): each node probes one other per interval, round-robin in an order of
-// its own; who does not answer directly is probed through others; who answers nobody is *suspected*, and may refute
-// that with a higher incarnation before it is marked down. From Lifeguard (Dadgar, Phillips, Currey, 2017): an accusation
-// leads to `down` quickly only with independent confirmations, and a node that has reason to doubt its own health probes
-// slower. Measured lateness adds to that: a node that paused blames nobody for what it slept through.
+// The protocol is SWIM (Das, Gupta, Motivala, 2002): each node probes one other per interval, round-robin in its own
+// order. A member that does not answer is probed through others. If that fails it is *suspected*, and may refute that
+// with a higher incarnation before it is marked down. From Lifeguard (Dadgar, Phillips, Currey, 2017): a suspicion
+// leads to `down` quickly only with independent confirmations, and a node with poor local health probes more slowly. A
+// node also measures its own pauses, and ignores timeouts that expired during them.
 //
 // What is known of a member is a record, and records merge (`MemberRecord.merged(with:)`): the owner's statement and
 // the liveness that others report apart, each by maximum. So the order in which news arrives does not matter, and nodes
@@ -17,8 +17,8 @@
 // large one it travels by gossip. Pulls repair whatever either way loses; in a large cluster they carry the hash by 128
 // parts of the id space (`MemberTable.bucketSums`), and only the parts that differ come back.
 //
-// No call looks at all members, but where much has changed: the table counts as it changes (`MemberTable.pending`,
-// `firstExpiry`, `aliveCount`), and whom to gossip to is drawn blindly. A datagram costs the same among 10 and 1,000.
+// Calls scan all members only after large changes: the table keeps aggregates (`MemberTable.pending`, `firstExpiry`,
+// `aliveCount`), and gossip targets are sampled at random. A datagram costs the same with 10 members as with 1,000.
 //
 // This is a value: datagrams, connections and time come in by calls, what is to be done goes out as effects. Call
 // `advance` when `nextDeadline` has come, and look at `nextDeadline` again after every call. On waking late, hand in
@@ -27,11 +27,11 @@
 package import ClusterCore
 
 package struct Membership: Sendable {
-    /// Where the node stands; the ways out are those of `MembershipPhase`.
+    /// The node's stage; see `MembershipPhase` for the transitions.
     enum Stage: Sendable {
         case seeking
         case joined
-        /// Says farewell until all have heard it; takes no news any more.
+        /// Announces its departure until all have acknowledged it, and accepts no more updates.
         case leaving
         /// Stopped: neither sends nor learns.
         case stopped
@@ -44,7 +44,7 @@ package struct Membership: Sendable {
     var stage: Stage = .seeking
     var table = MemberTable()
     var contacts: SeedContacts
-    /// The node's own record; its liveness is `alive` until it says farewell.
+    /// The node's own record; its liveness is `alive` until it announces its stop.
     var own: MemberRecord { didSet { ownHash = own.isTombstone ? 0 : own.hash } }
     private(set) var ownHash: UInt64
 
@@ -69,7 +69,7 @@ package struct Membership: Sendable {
     var hasResumed = false
 
     // Probing.
-    /// Doubt in oneself: 0 is well; stretches probes.
+    /// Local health: 0 is healthy, and higher values lengthen probes.
     package internal(set) var health = 0
     var probes: [Probe] = []
     var relays: [Relay] = []
@@ -85,9 +85,9 @@ package struct Membership: Sendable {
     var gossip: [GossipItem] = []
     var nextGossip: Instant
     var nextFullExchange: Instant
-    /// Bytes of news that may go out.
+    /// Limits the bytes of outgoing gossip.
     var gossipPace: RateLimit
-    /// Off from when very much news waits until none does: then all have changed, and must be told at once.
+    /// False from when the queue grows very long until it is empty, so that a mass change spreads without delay.
     var isGossipPaced = true
     var pullLimit: RateLimit
     var pullAnswerLimit: RateLimit
@@ -96,7 +96,7 @@ package struct Membership: Sendable {
 
     /// Where UDP does not pass.
     var streamed = StreamedEndpoints()
-    /// Questions whether UDP passes, the oldest first.
+    /// The running UDP checks, oldest first.
     var udpChecks: [UDPCheck] = []
 
     // Within one call.
@@ -106,7 +106,7 @@ package struct Membership: Sendable {
     var arrived: Instant
     /// How old the last datagram was whose age is evidence of a slow node, and when it was read.
     var oldInbox: (ageNanoseconds: UInt64, readAt: Instant)?
-    /// Being slow counts against the own health from here on, once per probe interval.
+    /// The earliest time at which slowness may worsen local health again; at most once per probe interval.
     var slownessCountsFrom: Instant
     /// The longest that a deadline had to wait since the last `advance`, in nanoseconds.
     var latenessNanoseconds: UInt64 = 0
@@ -116,7 +116,7 @@ package struct Membership: Sendable {
     var hashChanged: Instant
     /// Counts members that were unknown, or known in a lower generation.
     var newMembers: UInt64 = 0
-    /// When there is something to do about a member; counts unless `table.isPendingChanged`.
+    /// The cached earliest deadline of the peers' pending work; stale if `table.isPendingChanged`.
     private var pendingDeadline = Instant.distantFuture
 
     /// - Parameters:
@@ -178,7 +178,7 @@ package struct Membership: Sendable {
         )
     }
 
-    // MARK: What there is to know
+    // MARK: Queries
 
     /// All members by id, this node included: `down` ones too, tombstones not.
     package var members: [MemberRecord] {
@@ -290,7 +290,7 @@ package struct Membership: Sendable {
         return deadline
     }
 
-    // MARK: What comes in
+    // MARK: Events
 
     /// Takes a datagram; what does not decode, is of another cluster or meant for another node is counted and dropped.
     ///
@@ -335,8 +335,8 @@ package struct Membership: Sendable {
         finish(now, effects: &effects)
     }
 
-    /// Whether a datagram answers something that went by UDP as well, and in time: what a node reads after a pause comes
-    /// all at once, over TCP too, and shows nothing.
+    /// Whether a datagram is a timely reply to a request that also went by UDP. Late replies prove nothing about UDP,
+    /// because after a pause the backlog of both transports is read at once.
     private func isAnswerToBoth(_ datagram: GossipDatagram) -> Bool {
         switch datagram.message {
         case .ack(let probe): probes.contains { $0.sequence == probe.sequence && $0.subject == datagram.sender }
@@ -345,7 +345,7 @@ package struct Membership: Sendable {
         }
     }
 
-    /// Learns from the way that a datagram took.
+    /// Updates whether UDP is blocked for an endpoint, from the transport that delivered a datagram.
     private mutating func noteWay(
         of datagram: GossipDatagram,
         from endpoint: Endpoint,
@@ -463,7 +463,7 @@ package struct Membership: Sendable {
         }
     }
 
-    /// This node goes on with a higher generation that is on disk: what others said of the last one is over.
+    /// Continues with a higher generation, which must be on disk. It supersedes all reports about the previous one.
     package mutating func beginNextGeneration(generation: UInt64, now: Instant, effects: inout [MembershipEffect]) {
         precondition(generation > own.generation, "generation \(generation) after \(own.generation)")
         own.generation = generation
@@ -481,8 +481,8 @@ package struct Membership: Sendable {
         restate(now, effects: &effects)
     }
 
-    /// Does what is due. Late by more than a quarter of the probe interval, it first takes back all blame that it laid
-    /// while it could not listen.
+    /// Does the work that is due. If it is late by over a quarter of the probe interval, it first discounts the
+    /// timeouts that expired during the pause.
     package mutating func advance(to now: Instant, effects: inout [MembershipEffect]) {
         guard stage != .stopped else { return }
         noteLateness(now)
@@ -510,7 +510,7 @@ package struct Membership: Sendable {
         latenessNanoseconds = max(latenessNanoseconds, now.nanoseconds(since: nextDeadline))
     }
 
-    /// What ends every call: news goes out, hashes are looked at.
+    /// Ends every call: sends queued updates and checks whether the hash has changed.
     mutating func finish(_ now: Instant, effects: inout [MembershipEffect]) {
         if stage == .joined || stage == .leaving { flushOutboxes(now, effects: &effects) }
         if hash != lastHash {

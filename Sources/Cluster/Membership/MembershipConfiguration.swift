@@ -28,38 +28,38 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var probeEndMilliseconds: UInt64 = 400
     /// How many others are asked for an indirect probe.
     package var indirectProbeCount = 3
-    /// When an intermediary admits that it heard nothing, in percent of the time that the prober has left.
+    /// When an intermediary sends `nack`, in percent of the time that the prober has left.
     package var nackPercent: UInt64 = 80
     /// Local health stretches probes up to (this + 1) times.
     package var healthMax = 7
-    /// From here on a node takes what it sees for its own fault rather than the others'.
+    /// From this local health score on, a node attributes failures to itself rather than to others.
     package var unwellHealth = 4
 
     /// Up to so many members, an update goes to all directly and is acknowledged.
     package var directMembersMax = 32
     /// A direct update without acknowledgement is sent again after this time.
     package var updateRetryMilliseconds: UInt64 = 50
-    /// After so many sendings the hash in pings has to repair it.
+    /// The most transmissions of a direct update. After that, the hash in pings triggers a repair.
     package var updateTriesMax = 8
-    /// Beyond `directMembersMax`: news goes out once per interval.
+    /// The interval between gossip rounds, in clusters larger than `directMembersMax`.
     package var gossipIntervalMilliseconds: UInt64 = 100
-    /// To so many random members.
+    /// The number of random members that each round goes to.
     package var gossipFanout = 3
-    /// To each of them so many datagrams per interval at most, where there is news of hundreds.
+    /// The most datagrams per member and round; reached only with a long queue.
     package var gossipDatagramsMax = 4
-    /// So many times at least, 4·⌈log10(N+1)⌉ in large clusters.
+    /// The fewest transmissions of an update; 4·⌈log10(N+1)⌉ in large clusters.
     package var gossipTransmitsMin = 8
-    /// Bytes of news a second, headers included, and the burst: one change goes out as fast as it can, and some at once
-    /// do not flood the network.
+    /// The rate and burst of gossip in bytes, headers included. A single change spreads at full speed, and several at
+    /// once do not flood the network.
     package var gossipBytesPerSecond: UInt64 = 4000
     package var gossipBytesBurst: UInt64 = 4000
-    /// Where more pieces than these wait, or than a third of the members, as when all start, news is told without a pace
-    /// until none is left.
+    /// If more updates are queued than this, or than a third of the members, the rate limit is off until the queue is
+    /// empty. That happens in a mass start.
     package var pacedGossipItemsMax = 64
 
     /// The least time from suspicion to `down`, in probe intervals, times max(1, log10 N).
     package var suspicionIntervals: UInt64 = 4
-    /// The most, as a multiple of the least: what an accusation takes that nobody confirms.
+    /// The timeout of an unconfirmed suspicion, as a multiple of the minimum.
     package var suspicionMostFactor: UInt64 = 6
     /// So many independent confirmations bring the time down to the least; 0 to 3.
     package var suspicionConfirmations = 2
@@ -68,7 +68,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var ringAbsenceMilliseconds: UInt64 = 30_000
     /// A member that comes back into the ring waits so long, doubled each time that it was marked down; 0: never.
     package var dampingMilliseconds: UInt64 = 1000
-    /// Where doubling ends.
+    /// The longest damping wait.
     package var dampingMostMilliseconds: UInt64 = 60_000
     /// For each interval in which it was not marked down, the wait is halved.
     package var dampingCalmMilliseconds: UInt64 = 60_000
@@ -79,7 +79,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var seedRetryMilliseconds: UInt64 = 250
     /// First retry of a former member's request for the state. After a hot restart, clients wait for it.
     package var rejoinRetryMilliseconds: UInt64 = 25
-    /// Where doubling ends; names are resolved again at this interval while the node is alone.
+    /// The longest seed backoff. Names are resolved again at this interval while the node is alone.
     package var seedRetryMostMilliseconds: UInt64 = 5000
     /// A member calls the seeds that are not among the living at this interval, jittered. It is shorter than the time
     /// for which a reinstalled seed listens.
@@ -94,9 +94,9 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var formationPatienceMilliseconds: UInt64 = 1000
     /// A joiner reports itself joined once its hash was equal to others' and held so long (two gossip intervals).
     package var joinSettleMilliseconds: UInt64 = 200
-    /// Or after this time, for in a cluster with much change hashes never hold.
+    /// The limit of that wait, because hashes never stay equal in a cluster with much churn.
     package var joinSettleMostMilliseconds: UInt64 = 5000
-    /// How many members one after the other may send a joiner on before it waits for the next try.
+    /// How many redirects in a row a joining node follows before it waits for its next retry.
     package var joinRedirectsMax = 8
     /// Seeds plus resolved addresses plus remembered peers that are kept.
     package var contactsMax = 64
@@ -110,8 +110,8 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// Pulls a second, by all peers together, and the burst that may run ahead.
     package var pullsPerSecond: UInt64 = 2
     package var pullsBurst: UInt64 = 8
-    /// Answers to pulls a second, and the burst: what a stranger can make a node send. A joiner beyond that is sent on to
-    /// another member.
+    /// The rate and burst of replies to pulls, which bound what an outsider can make a node send. Beyond them, a
+    /// joining node is redirected to another member.
     package var pullAnswersPerSecond: UInt64 = 40
     package var pullAnswersBurst: UInt64 = 80
     /// A state of more datagrams than this goes over TCP; at most 64.
@@ -132,7 +132,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     package init() {}
 
-    /// Throws what contradicts.
+    /// Throws if settings contradict each other or are out of range.
     package func validate() throws(InvalidMembershipConfiguration) {
         func require(_ condition: Bool, _ message: String) throws(InvalidMembershipConfiguration) {
             if !condition { throw InvalidMembershipConfiguration(message: message) }
@@ -193,7 +193,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
         )
     }
 
-    /// What a reader needs of two settings strings that are not equal: the parts that only one of them has.
+    /// Describes the difference of two settings strings: the parts that only one of them has.
     package static func difference(own: String, other: String) -> String {
         let ownParts = own.split(separator: " ")
         let otherParts = other.split(separator: " ")

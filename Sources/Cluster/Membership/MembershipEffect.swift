@@ -4,7 +4,7 @@ package import ClusterCore
 package enum MembershipEffect: Hashable, Sendable {
     /// Send a datagram.
     case send([UInt8], to: Endpoint)
-    /// Send a datagram over TCP: on the connection on which one came from there, or one of its own.
+    /// Send a datagram over TCP, on the connection that delivered one from that endpoint, or on an outgoing one.
     case stream([UInt8], to: Endpoint)
     /// Look a name up and answer with `resolved(_:to:now:effects:)`, also where it has no address.
     case resolve(HostAndPort)
@@ -49,19 +49,19 @@ package enum MembershipEvent: Hashable, Sendable {
     case datagramsPass(name: String?, at: Endpoint)
     /// A member came back after it had been marked down, and stays out of the ring for a while; this node, perhaps.
     case damped(NodeID, name: String)
-    /// The ring takes it back.
+    /// A member's damping has ended.
     case undamped(NodeID, name: String)
-    /// Removals from the ring wait: these members of `ringSize` went together, or none where this node doubts itself.
+    /// A rebalance pause began. `lost` of `ringSize` members failed together; empty if the cause is local health.
     case braked(lost: [String], ringSize: Int)
-    /// They wait no longer.
+    /// The rebalance pause ended.
     case brakeEnded(RebalancePause.End)
     /// The own process paused for so long.
     case stalled(milliseconds: UInt64)
-    /// This node has other cluster keys than before: these, the one that encrypts first.
+    /// This node's cluster keys changed. The active key is listed first.
     case keysChanged(ids: String)
     /// A member is there in a new generation.
     case restarted(MemberRecord)
-    /// A member is down that had said that it would stop.
+    /// A member is down after announcing its stop.
     case stopped(name: String)
     case drainBegan(name: String, task: String, by: String)
     case drainEnded(name: String, task: String, result: String)
@@ -188,11 +188,11 @@ package enum MembershipPhase: Hashable, Sendable {
     case seeking(MembershipSeeking)
     /// Part of a cluster, whatever the own lifecycle says.
     case joined
-    /// Said farewell, or was stopped; for ever.
+    /// Has announced its departure, or was stopped. Final.
     case ended
 }
 
-/// Whom a node that seeks its cluster has asked, and what came back.
+/// The contacts of a node that seeks its cluster, and their replies.
 package struct MembershipSeeking: Hashable, Sendable {
     /// What is known of one seed or remembered peer.
     package enum Answer: Hashable, Sendable {
@@ -272,7 +272,7 @@ package struct MembershipStatistics: Hashable, Sendable {
     package var dampings: UInt64 = 0
     package var pulls: UInt64 = 0
     package var pullsSuppressed: UInt64 = 0
-    /// Rounds in which news went to fewer members than the fan-out, or to none, for the bytes a second that it may take.
+    /// Gossip rounds that the rate limit skipped or cut below the fan-out.
     package var gossipHeldBack: UInt64 = 0
     package var updatesRetried: UInt64 = 0
     package var updatesAbandoned: UInt64 = 0

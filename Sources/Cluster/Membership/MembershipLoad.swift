@@ -4,11 +4,11 @@ import ClusterCore
 package struct MembershipLoad: Hashable, Sendable {
     /// Members and tombstones, without the node itself.
     package var records: Int
-    /// Members about which news travels by gossip.
+    /// Members with updates in the gossip queue.
     package var gossipQueued: Int
-    /// Pieces of it, of the member of which there are the most.
+    /// The most queued updates about any one member.
     package var gossipPiecesMax: Int
-    /// Members about which news waits for one peer, at the peer for which most waits.
+    /// The length of the longest outbox.
     package var outboxMax: Int
     package var probes: Int
     package var relays: Int

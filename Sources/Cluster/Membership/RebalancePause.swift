@@ -7,8 +7,8 @@ package import ClusterCore
 // work that is wasted when the others return, so the ring waits longer. Failover does not wait: in-sync replicas take
 // over as usual.
 
-/// Whether removals from the ring wait, and until when. An operator's own word (drain, forget, a stop) is no removal
-/// that waits.
+/// Whether removals from the ring are paused, and until when. Removals that an operator causes (drain, forget, stop)
+/// are exempt.
 package struct RebalancePause: Sendable {
     /// A member of the ring that is suspect or down.
     package struct Trouble: Sendable {
@@ -16,7 +16,7 @@ package struct RebalancePause: Sendable {
         var name: String
         var liveness: Liveness
         var since: Instant
-        /// It holds nobody up any more: rebalancing was resumed without it.
+        /// It no longer counts towards a pause, because rebalancing was resumed without it.
         var isReleased = false
 
         package init(_ record: MemberRecord, since: Instant) {
@@ -30,46 +30,46 @@ package struct RebalancePause: Sendable {
     /// The rebalance pause while it is on.
     package struct Engagement: Hashable, Sendable {
         package var since: Instant
-        /// When it ends by itself; nil while there is no removal that it stops.
+        /// When it expires; nil until it delays a removal.
         package var until: Instant?
-        /// The names of those who went together, sorted; none where this node doubts itself.
+        /// The sorted names of the members that failed together; empty if the cause is poor local health.
         package var lost: [String]
         /// How many members the ring had.
         package var ringSize: Int
     }
 
-    /// Why it went off.
+    /// Why a pause ended.
     package enum End: Hashable, Sendable {
-        /// So few are gone now that nobody would pause for them, and this node is well.
+        /// Too few members are still missing to justify a pause, and local health is good.
         case recovered
         case elapsed
-        /// At an operator's word.
+        /// An operator ended it.
         case released
     }
 
-    /// How long it stops removals, from the first that it stops.
+    /// The length of a pause, counted from the first removal that it delays.
     let milliseconds: UInt64
     /// By id.
     private var troubles: [Trouble] = []
-    /// An end of the rebalance pause over bad health holds until health is good.
+    /// After a pause has expired or was released, poor local health starts no other until it has been good again.
     private var isHealthReleased = false
     package private(set) var engagement: Engagement?
 
-    /// Whether it is off, and all that it knows is that all is well.
+    /// Whether there is no pause, and no failure is being tracked.
     package var isIdle: Bool { engagement == nil && troubles.isEmpty && !isHealthReleased }
 
     package init(milliseconds: UInt64) {
         self.milliseconds = milliseconds
     }
 
-    /// What is seen now.
+    /// Starts or ends the pause according to the current failures.
     ///
     /// - Parameters:
     ///   - found: the ring's members that are suspect or down, by id; `since` counts for newcomers only.
     ///   - ringSize: how many members the ring has.
     ///   - isUnwell: this node trusts its own view too little to remove anybody.
     ///   - isRemovalDue: somebody would leave the ring now.
-    ///   - windowMilliseconds: who goes within so long goes together.
+    ///   - windowMilliseconds: failures within this time count as simultaneous.
     package mutating func advance(
         found: [Trouble],
         ringSize: Int,
@@ -101,7 +101,7 @@ package struct RebalancePause: Sendable {
         } else if isRemovalDue {
             engagement?.until = now.advanced(byMilliseconds: milliseconds)
         }
-        // A suspicion that is refuted at once, beside one member that died, is no reason to keep that one.
+        // One real failure plus a quickly refuted suspicion must not keep the pause on.
         let left = troubles.count { !$0.isReleased }
         if !isUnwell, left < 2 || 3 * left <= current.ringSize {
             engagement = nil
@@ -110,7 +110,7 @@ package struct RebalancePause: Sendable {
         return nil
     }
 
-    /// The operator's word: who is gone now holds nobody up.
+    /// Ends the pause for an operator. The members that are missing now cannot start another.
     package mutating func release() -> MembershipEvent? {
         engagement == nil ? nil : end(.released)
     }

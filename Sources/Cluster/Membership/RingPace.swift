@@ -1,21 +1,21 @@
 package import ClusterCore
 
-/// When the ring follows the members that are to be in it.
+/// Decides when the ring is rebuilt after changes of its members.
 ///
-/// A lone change shows at once. Where more than one waits, they become one once nothing has changed for a while, the
-/// longer the more there are: a thousand members that start together come a few at a time, and a ring made anew for each
-/// of them would move the same slices again and again.
+/// A single change applies at once. Several are coalesced until a quiet period has passed, which grows with their
+/// number. A thousand members that start together appear a few at a time, and a rebuild for each would move the same
+/// slices repeatedly.
 package struct RingPace<View: Equatable & Sendable>: Sendable {
-    /// Between two rings at least.
+    /// The minimum time between two rings.
     static var intervalMilliseconds: UInt64 { 200 }
-    /// How long nothing must have changed, for each member by which the ring differs from what it is to be.
+    /// The quiet period, per member by which the ring differs from the pending view.
     static var quietMilliseconds: UInt64 { 20 }
-    /// The most of that.
+    /// The longest quiet period.
     static var quietMostMilliseconds: UInt64 { 2000 }
-    /// From the first difference on, whatever else changes.
+    /// The longest wait after the first difference, even if changes continue.
     static var patienceMilliseconds: UInt64 { 5000 }
 
-    /// What waits to be shown.
+    /// The view that has not been applied yet.
     private var waiting: View?
     private var changedAt: Instant
     private var waitsSince: Instant
@@ -32,14 +32,14 @@ package struct RingPace<View: Equatable & Sendable>: Sendable {
         nextChange = now
     }
 
-    /// The ring is what it is to be.
+    /// Records that the ring is up to date.
     package mutating func settle() {
         if waiting != nil { coalesced += 1 }
         waiting = nil
     }
 
-    /// Whether the ring is to become `view` now, from which it differs by so many members. To be asked again, if only for
-    /// time that passes, while it is not.
+    /// Whether to apply `view` now; it differs from the ring by `differences` members. Poll while the result is false,
+    /// since time alone can change it.
     package mutating func isDue(_ view: View, differences: Int, now: Instant) -> Bool {
         if let waiting {
             if waiting != view {

@@ -53,7 +53,7 @@ struct SeedAnswer: Sendable {
 struct SeedContacts: Sendable {
     private(set) var seeds: [Seed]
     var contacts: [SeedContact] = []
-    /// Endpoints of others that seek and are in no list here; told as soon as this node is part of a cluster.
+    /// Seeking nodes that are not contacts. They are invited as soon as this node is part of a cluster.
     private(set) var waiting: [Endpoint] = []
     var nextLostRetry: Instant
     /// When a member that is alone resolves the seeds' names again.
@@ -100,7 +100,7 @@ struct SeedContacts: Sendable {
 
     var hasRemembered: Bool { contacts.contains { $0.isRemembered } }
 
-    /// Seeds that are only this node, or none: the remembered peers stand for the list then.
+    /// Whether the seeds name no other node. The remembered peers then serve as the seed list.
     var isAloneInList: Bool {
         seeds.allSatisfy { $0.addresses?.isEmpty == false } && contacts.allSatisfy { !$0.isSeed || $0.isSelf }
     }

@@ -1,34 +1,34 @@
 import ClusterCore
 
-// Where UDP does not pass.
+// The TCP fallback for gossip when UDP is blocked.
 //
-// Firewalls open TCP for one port and forget UDP. A member behind one is alive, and whoever calls it dead is wrong, so
-// a probe that is not answered in time goes over TCP as well, while others are asked. Where that happens again and
-// again, all that is to be said goes over TCP; pings go both ways, and the first answer by UDP ends it.
+// Firewalls often open a port for TCP but not UDP. A member behind one must not be marked down, so a probe that times
+// out is repeated over TCP, alongside the indirect probes. If that keeps happening, all gossip to the member uses TCP.
+// Pings then use both transports, and the first reply by UDP ends the fallback.
 
 /// Endpoints for which datagrams are sent over TCP, with how often they were heard over TCP alone.
 struct StreamedEndpoints: Sendable {
     /// Endpoints that are counted, at most; further ones are talked to by UDP.
     static let endpointsMax = 4096
-    /// So many words over TCP without one by UDP between them show that UDP does not pass.
+    /// This many replies over TCP, with none by UDP in between, show that UDP is blocked.
     static let proofs = 3
-    /// Words that come closer together count as one: what waited for a process that was about to start, or paused,
-    /// comes all at once, and by TCP first.
+    /// Replies closer together than this count as one: the backlog of a starting or paused process arrives all at once,
+    /// and over TCP first.
     static let proofSpacingMilliseconds: UInt64 = 200
 
     private var counts: [Endpoint: Int] = [:]
-    /// When the last word of an endpoint counted.
+    /// When a reply from each endpoint was last counted.
     private var countedAt: [Endpoint: Instant] = [:]
 
     func contains(_ endpoint: Endpoint) -> Bool {
-        // Nobody, at most times.
+        // Usually empty.
         !counts.isEmpty && (counts[endpoint] ?? 0) >= Self.proofs
     }
 
-    /// How many there are.
+    /// The number of endpoints for which UDP is blocked.
     var count: Int { counts.values.count { $0 >= Self.proofs } }
 
-    /// A word came over TCP. Returns whether UDP is known to be blocked from now on.
+    /// Records a reply over TCP. Returns whether UDP has just been found to be blocked.
     mutating func noteStreamed(_ endpoint: Endpoint, now: Instant) -> Bool {
         let known = counts[endpoint] ?? 0
         guard known > 0 || counts.count < Self.endpointsMax, known < Self.proofs else { return false }
@@ -40,7 +40,7 @@ struct StreamedEndpoints: Sendable {
         return known + 1 == Self.proofs
     }
 
-    /// An answer came by UDP. Returns whether that is news.
+    /// Records a reply by UDP. Returns whether UDP counted as blocked until now.
     mutating func notePassed(_ endpoint: Endpoint) -> Bool {
         if counts.isEmpty { return false }
         countedAt[endpoint] = nil

@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// A suspicion that runs: when it started here, and who accused by its own probes.
+/// An open suspicion: when it started at this node, and the members whose own probes failed.
 ///
 /// An accusation that nobody confirms takes long to lead to `down`, for the accuser may be the sick one; each independent
 /// confirmation shortens it logarithmically (Dadgar, Phillips, Currey: "Lifeguard", 2017).

@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// What of a node's log is on disk, what is on its way there, and what waits for the next write.
+/// Tracks which part of the log is on disk, which is being written, and which waits for the next write.
 struct DiskProgress: Sendable {
     private struct Write: Sendable {
         var started: Instant
@@ -45,7 +45,7 @@ struct DiskProgress: Sendable {
 
     mutating func noteSnapshot() { isSnapshotNew = true }
 
-    /// What is to be written, if something is and nothing is under way.
+    /// The next write; nil if there is nothing to write or a write is in flight.
     mutating func nextWrite(ballot: Ballot, log: ReplicatedLog, now: Instant) -> LogWrite? {
         guard write == nil, !hasFailed else { return nil }
         var next = LogWrite()

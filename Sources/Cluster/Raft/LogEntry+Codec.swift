@@ -3,7 +3,7 @@ package import ClusterCore
 // The wire and disk format of log entries. Integers are little-endian. The decoder checks every length before it is
 // used, and throws if it does not fit. The transport adds framing, checksums and encryption.
 
-/// Indices and terms above this come from no honest node: counting on from here overflows nowhere.
+/// The largest valid index or term. It leaves enough headroom that increments cannot overflow.
 let countedMax = UInt64.max >> 2
 
 extension ByteReader {
@@ -14,7 +14,7 @@ extension ByteReader {
         return value
     }
 
-    /// A number of things, each of which takes at least so many bytes of what is left.
+    /// Reads an element count, and checks that the remaining input has `size` bytes for each element.
     mutating func count(ofBytes size: Int) throws(MalformedBytes) -> Int {
         let count = Int(try integer(UInt32.self))
         guard count <= remaining / size else { throw MalformedBytes() }

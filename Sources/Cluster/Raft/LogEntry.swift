@@ -5,7 +5,7 @@ package struct LogEntry: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
         /// The first entry of each leader: with it, all before it are committed.
         case leaderStart
-        /// What the owner of the log wants to have recorded.
+        /// A command for the state machine, opaque to Raft.
         case command([UInt8])
         /// New voter lists. They apply as soon as a node has the entry, committed or not.
         case voters(VoterLists)
@@ -69,12 +69,12 @@ package struct LogSegment: Hashable, Sendable {
     }
 }
 
-/// What all entries up to one add up to; it stands for them.
+/// The state after a prefix of the log. It replaces those entries.
 package struct LogSnapshot: Hashable, Sendable {
     /// Index and term of the last entry that is in it; both 0 at a node that has heard of no log yet.
     package var index: UInt64
     package var term: UInt64
-    /// Who voted by the newest list up to there.
+    /// The voter lists in force at that index.
     package var voters: VoterLists
     /// The owner's state after those entries.
     package var state: [UInt8]
@@ -89,7 +89,7 @@ package struct LogSnapshot: Hashable, Sendable {
     /// What a node starts with that has heard of no log yet.
     package static let none = LogSnapshot(index: 0, term: 0, voters: VoterLists([]), state: [])
 
-    /// What the first voters of a new log start with, each of them the same.
+    /// The initial snapshot of a new log, identical on all its first voters.
     package static func founding(voters: [NodeID], state: [UInt8]) -> LogSnapshot {
         LogSnapshot(index: 1, term: 1, voters: VoterLists(voters), state: state)
     }

@@ -4,9 +4,9 @@
 //   "henge-log 1\n" │ mark │ length │ checksum │ write │ mark │ length │ …
 //                     4      4        8          length
 //
-// A crash may tear the last record, and then nothing had been answered that relied on it: it is cut off. A record that
-// cannot be read *before* others is damage. What was promised there is not known, so the node must not vote by such a file.
-// A higher version in the header, or an intact record that does not decode, is not damage: a newer program wrote it.
+// A crash may tear the last record. No reply depended on it, so it is truncated. An unreadable record *before* others
+// is corruption: the node's earlier votes and acknowledgements are unknown, so it must not vote with that file. A
+// higher header version, or an intact record that does not decode, means that a newer program wrote it.
 
 import ClusterCore
 
@@ -38,7 +38,7 @@ package struct LogJournal: Sendable {
     /// The length of the file, in bytes. What is beyond was torn and must be cut off before anything is appended.
     package private(set) var length: Int
 
-    /// Begins a file that says no more than this.
+    /// Starts a journal that contains only `stored`.
     package init(_ stored: StoredLog) {
         self.stored = stored
         length = 0
@@ -72,7 +72,7 @@ package struct LogJournal: Sendable {
         return Int(String(decoding: bytes[headerPrefix.utf8.count..<end], as: UTF8.self))
     }
 
-    /// The file from its beginning on, as short as it can be.
+    /// The content of the whole file, compacted.
     package func whole() -> [UInt8] {
         var write = LogWrite()
         write.ballot = stored.ballot
@@ -94,7 +94,7 @@ package struct LogJournal: Sendable {
         return .append(record)
     }
 
-    /// The checksum counts where the record stands, so that none is taken for another's successor.
+    /// The checksum includes the offset, so that a record is invalid at any other position.
     private static func checksum(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> UInt64 {
         KeyHash.hash(bytes, seed: KeyHash.mix(UInt64(offset)))
     }

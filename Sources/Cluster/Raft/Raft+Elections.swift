@@ -27,14 +27,14 @@ extension Raft {
         return UInt64.random(in: range, using: &random)
     }
 
-    /// Whether there is a leader as far as this node can tell, so that others who ask for votes are wrong.
+    /// Whether this node knows of a live leader, and so rejects vote requests.
     func hearsLeader(_ now: Instant) -> Bool {
         if isLeader { return true }
         guard let leaderHeard else { return false }
         return now < leaderHeard.advanced(byMilliseconds: configuration.electionTimeoutLeastMilliseconds)
     }
 
-    /// Connections to a node are refused: its process is gone. If it leads, nobody need wait for its silence.
+    /// A node refuses connections, so its process is gone. If it was the leader, the election starts early.
     package mutating func noteRefusal(of node: NodeID, now: Instant) {
         guard case .follower(let follower) = role, follower.leader == node else { return }
         follow(nil, now: now)
@@ -112,7 +112,7 @@ extension Raft {
         }
     }
 
-    /// Whether those nodes decide for all, by the newest voter lists.
+    /// Whether those nodes are a quorum of the newest voter lists.
     func isQuorum(_ isIncluded: (NodeID) -> Bool) -> Bool {
         countedVoters.isQuorum(isIncluded)
     }
@@ -125,7 +125,7 @@ extension Raft {
 
     // MARK: Voting
 
-    /// Votes for the first who asks in a term and has all that this node has.
+    /// Votes for the first candidate of a term whose log is at least as up to date as this node's.
     mutating func receive(
         _ request: VoteRequest,
         from candidate: NodeID,

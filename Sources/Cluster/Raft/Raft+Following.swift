@@ -6,16 +6,16 @@ package struct IncomingSnapshot: Sendable {
     let term: UInt64
     private var state: [UInt8] = []
 
-    /// Nothing of it yet.
+    /// Starts with no bytes received.
     package init(of part: SnapshotPart) {
         index = part.index
         term = part.lastTerm
     }
 
-    /// How much of it is there.
+    /// The bytes received so far.
     package var bytes: UInt64 { UInt64(state.count) }
 
-    /// Adds a part if it is the next one; returns the whole with the last. A part of another snapshot begins that one.
+    /// Appends the next part, and returns the snapshot when it is complete. A part of another snapshot starts over.
     package mutating func take(_ part: SnapshotPart) -> LogSnapshot? {
         if part.index != index || part.lastTerm != term { self = IncomingSnapshot(of: part) }
         guard part.offset == bytes else { return nil }
@@ -45,7 +45,7 @@ extension Raft {
         }
         for (offset, entry) in segment.entries.enumerated() {
             let index = segment.previousIndex + UInt64(offset) + 1
-            // A late message must not cut off what came after it, so only a difference does.
+            // Only a conflict truncates the log, so that a delayed message cannot remove newer entries.
             if log.term(at: index) == entry.term { continue }
             if index <= log.lastIndex { truncate(after: index - 1) }
             log.append(entry)
@@ -87,11 +87,11 @@ extension Raft {
         }
     }
 
-    /// Takes a part of a snapshot, and the whole in place of the log once it is there.
+    /// Receives a part of a snapshot, and replaces the log once the snapshot is complete.
     mutating func receive(_ part: SnapshotPart, from leader: NodeID, effects: inout [RaftEffect]) {
         guard case .follower(var follower) = role else { return }
         if part.index <= commitIndex || log.term(at: part.index) == part.lastTerm {
-            // Nothing is missing; the entries are better than their sum.
+            // This node already has everything that the snapshot covers, so it keeps its log.
             follower.incoming = nil
             follower.matchedIndex = max(follower.matchedIndex, part.index)
             role = .follower(follower)

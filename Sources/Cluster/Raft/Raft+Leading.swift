@@ -26,9 +26,9 @@ struct Leader: Sendable {
     var nextHeartbeat: Instant
     /// The target of a leadership transfer, and when the attempt is abandoned.
     var successor: (id: NodeID, deadline: Instant)?
-    /// No sooner is the disk's lateness acted on again.
+    /// The earliest time at which a slow disk is acted on again.
     var nextDiskCheck: Instant
-    /// When two voter lists were in force and committed, as this leader saw it.
+    /// When this leader saw the joint configuration committed.
     var jointCommitted: Instant?
 
     subscript(id: NodeID) -> FollowerProgress? { followers.first { $0.id == id } }
@@ -45,13 +45,13 @@ extension Raft {
         appendOwn(.leaderStart, now: now, effects: &effects)
     }
 
-    /// Names the nodes that follow without a vote; voters may be among them. It counts while this node leads.
+    /// Sets the non-voting followers, for use while this node leads. The list may include voters.
     package mutating func updateLearners(_ learners: [NodeID], now: Instant) {
         self.learners = learners.sorted()
         updateFollowers(now)
     }
 
-    /// Makes the followers those that voter lists and learners name.
+    /// Rebuilds the followers from the voter lists and the learners.
     private mutating func updateFollowers(_ now: Instant) {
         guard case .leader(var leader) = role else { return }
         leader.followers = VoterLists(newestVoters.all + learners).current.compactMap { other in
@@ -239,7 +239,7 @@ extension Raft {
         effects: inout [RaftEffect]
     ) {
         note(answerOf: sender, now: now, effects: &effects) { follower in
-            // The answer to a part that came twice is none to the one that is under way.
+            // A reply to a duplicate part does not acknowledge the part in flight.
             guard let snapshot = follower.snapshot, snapshot.index == index, snapshot.bytes != bytes else { return }
             follower.snapshot = (index, bytes)
             follower.sentIndex = nil

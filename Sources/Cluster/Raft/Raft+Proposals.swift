@@ -1,7 +1,7 @@
 package import ClusterCore
 
 extension Raft {
-    /// Wants a command recorded. The leader takes it; any other node passes it on.
+    /// Proposes a command. The leader appends it; any other node forwards it.
     ///
     /// Whether it was recorded shows when it is committed. A command may be lost, and one that its owner repeats may
     /// come twice, so commands must be harmless then.
@@ -29,7 +29,7 @@ extension Raft {
 
     mutating func receiveProposal(_ command: [UInt8], isPassedOn: Bool, now: Instant, effects: inout [RaftEffect]) {
         if isLeader {
-            // What is refused is lost like any message: its owner asks again.
+            // A refusal is treated like a lost message: the proposer retries.
             _ = propose(command, now: now, effects: &effects)
         } else if !isPassedOn, let leader {
             send(.proposal(command, isPassedOn: true), to: leader, effects: &effects)

@@ -45,8 +45,8 @@ extension Raft {
         return since.advanced(byMilliseconds: configuration.diskTimeoutMilliseconds) <= now
     }
 
-    /// Puts the owner's state after the entries up to an index, which must be committed, in the place of those entries.
-    /// An index that is not above the last snapshot's is left alone.
+    /// Replaces the entries up to a committed index with a snapshot of `state`. Does nothing unless the index is above
+    /// the last snapshot's.
     package mutating func compact(through index: UInt64, state: [UInt8], now: Instant, effects: inout [RaftEffect]) {
         guard index > log.snapshot.index else { return }
         guard index <= commitIndex, let term = log.term(at: index) else {

@@ -9,16 +9,16 @@ package enum VoterChangeRefusal: Hashable, Sendable {
     case underWay
     /// The list is empty or the present one.
     case noChange
-    /// This node does not follow closely, and would be a new voter, or one of too many silent ones: nothing might be
-    /// committed any more.
+    /// That node lags or is silent, and is either a new voter or one of too many such voters. The change could block
+    /// all commits.
     case notFollowing(NodeID)
 }
 
 extension Raft {
     // MARK: Changes of voters
 
-    /// When this leader saw committed that two lists are in force; nil where that is not so. The owner calls
-    /// `finishVoterChange` once everything that relies on the old list alone has run out since.
+    /// When this leader saw the joint configuration committed; otherwise nil. The caller calls `finishVoterChange` once
+    /// everything that depends on the old list alone has expired.
     package var jointCommitted: Instant? {
         if case .leader(let leader) = role { leader.jointCommitted } else { nil }
     }
@@ -93,7 +93,7 @@ extension Raft {
     /// Asks a voter to take the lead, once it has all entries. Until then, for the longest election timeout at most,
     /// this leader takes no proposals.
     ///
-    /// - Parameter successor: who; nil lets the leader take the voter that has most of the log.
+    /// - Parameter successor: the new leader; nil for the voter with the longest log.
     /// - Returns: whether there is such a voter and this node leads.
     @discardableResult
     package mutating func handOff(to successor: NodeID?, now: Instant, effects: inout [RaftEffect]) -> Bool {
@@ -110,7 +110,7 @@ extension Raft {
         return true
     }
 
-    /// Tells who is to take over to stand for election, once it has everything.
+    /// Asks the target of a leadership transfer to start an election, once it has all entries.
     func askSuccessor(effects: inout [RaftEffect]) {
         guard case .leader(let leader) = role, let successor = leader.successor, let follower = leader[successor.id],
             follower.nextIndex > log.lastIndex

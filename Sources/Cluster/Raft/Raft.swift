@@ -1,29 +1,28 @@
 // One log for many nodes: the same entries in the same order, whatever fails.
 //
-// The problem: nodes must agree who is the primary of what, though messages are lost and late, nodes stop at any
-// moment, and a node that is silent may be dead, slow or cut off. A vote on each question apart is forgotten at a
-// restart, and two that overlap can both be won.
+// Nodes must agree on primaries although messages are lost or delayed, nodes stop at any moment, and a silent node may
+// be dead, slow or partitioned. A separate vote on each decision would be forgotten at a restart, and two conflicting
+// votes could both succeed.
 //
-// The idea is Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014). One *leader* a term orders the entries.
-// An entry is *committed*, and never lost, once a quorum has it on disk. Each voter votes once a term,
-// and only for who has all that it has itself, so whoever wins an election has every committed entry.
+// The protocol is Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014). One *leader* per term orders the
+// entries. An entry is *committed*, and never lost, once a quorum has it on disk. Each voter votes once per term, and
+// only for a candidate whose log is at least as up to date, so every leader has all committed entries.
 //
 // What else is taken from there, by section: snapshots (5), leadership transfer (3.10), joint consensus for changes of
 // voters (4.3), pre-vote and leaders that step down without a majority (9.6, 6.2), writing to the own disk while the
 // entries travel (10.2.1). Nodes that do not vote follow as *learners* (4.2.1).
 //
-// Nothing is answered before what it relies on is on disk. There is one write at a time; what comes meanwhile goes with
-// the next, so a slow disk makes larger writes and not more of them. Two kinds of answer rely on the disk. A vote waits
-// for the write with the ballot. An acknowledgement says up to where the log is stored, and is said again when that
-// rises; only this counts for a commit.
+// A reply is sent only when the state that it depends on is on disk. There is one write at a time and further changes
+// are batched, so a slow disk causes larger writes, not more. A vote waits for its ballot's write. An acknowledgement
+// reports the stored index and is repeated when that rises; only that index counts for a commit.
 //
 // Elections work with any sync time, and no timeout has to be tuned for it. The candidate and its voters sync their votes
 // at the same time. A node that is syncing a vote grants no pre-vote, so no new term can start unless a quorum is done
 // with the last one, and a candidate counts late votes until its term ends. The first entry of a term is thus committed
 // after two sequential syncs.
 //
-// To each follower one message with entries is under way. Signs of life name the leader's last entry: a follower that
-// lacks it says so, and that is how anything lost is sent again.
+// At most one message with entries is in flight to each follower. Heartbeats name the leader's last entry. A follower
+// that lacks it rejects the heartbeat, which triggers a retransmission.
 //
 // This is a value: messages, time and what the disk did come in by calls, what is to be done goes out as effects. Call
 // `advance` when `nextDeadline` has come, and look at `nextDeadline` again after every call.
@@ -43,7 +42,7 @@ package struct Raft: Sendable {
 
     struct Follower: Sendable {
         var leader: NodeID?
-        /// Up to here the log is the leader's.
+        /// The log matches the leader's up to this index.
         var matchedIndex: UInt64 = 0
         var incoming: IncomingSnapshot?
         /// The last log index when the leader asked this node to take over. It stands once that entry is on disk, unless
@@ -75,9 +74,9 @@ package struct Raft: Sendable {
     /// Nodes that follow without a vote, sorted by id.
     package internal(set) var learners: [NodeID] = []
 
-    /// Set where this node may once have had entries of the log that it lacks now, though others count on it. Until it has all
-    /// that was committed before it came back, it neither votes nor stands for election. That is up to the lowest last
-    /// index that a leader's heartbeat has named; `max` before the first.
+    /// Set if this node may have lost entries that it had acknowledged. It neither votes nor stands for election until
+    /// it has all entries committed before its return. The value is the index to reach: the lowest last index in any
+    /// leader's heartbeat, or `max` before the first.
     private(set) var forgottenIndex: UInt64?
 
     /// When a leader was heard last; nil where none was in this term.
@@ -109,7 +108,7 @@ package struct Raft: Sendable {
         if newestVoters.all != [id] { resetElectionDeadline(now) }
     }
 
-    // MARK: What there is to know
+    // MARK: Queries
 
     package var term: UInt64 { ballot.term }
 
@@ -136,7 +135,7 @@ package struct Raft: Sendable {
     /// Index and term of the last entry in the log, committed or not.
     package var last: (index: UInt64, term: UInt64) { (log.lastIndex, log.lastTerm) }
 
-    /// Whether this node's disk has failed: it follows, but neither votes nor acknowledges until it starts anew.
+    /// Whether this node's disk has failed. It follows, but neither votes nor acknowledges until `storageRecovered`.
     package var hasStorageFailed: Bool { disk.hasFailed }
 
     /// The term of an entry; nil where the log has none at that index, or only in the snapshot.
@@ -166,7 +165,7 @@ package struct Raft: Sendable {
         log.snapshot.part(from: byte, bytesMax: configuration.messageBytesMax)
     }
 
-    /// The log up to here is on this node's disk, and certainly the leader's: the leader counts on it.
+    /// The index up to which the log is on this node's disk and known to match the leader's.
     package var acknowledgedIndex: UInt64 {
         switch role {
         case .leader: disk.storedIndex
@@ -175,7 +174,7 @@ package struct Raft: Sendable {
         }
     }
 
-    /// Whether this node leads and knows all that is committed: an entry of its own term is.
+    /// Whether this node leads and has committed an entry of its own term, and so knows all committed entries.
     package var isSettledLeader: Bool {
         if case .leader(let leader) = role { commitIndex >= leader.firstIndex } else { false }
     }
@@ -192,7 +191,7 @@ package struct Raft: Sendable {
     /// is known to be committed: the new voters may lack that entry, and cannot win without it (section 4.2.2).
     package var mayLead: Bool { mayVote && log.voters(since: commitIndex, contain: id) }
 
-    /// Whether its vote counts, if it has one: its disk works, and holds all that it ever said.
+    /// Whether this node's disk works and still has everything that the node has acknowledged.
     package var mayVote: Bool { !disk.hasFailed && forgottenIndex == nil }
 
     /// Whether this node started with an empty log and no leader has caught it up yet.
@@ -204,7 +203,7 @@ package struct Raft: Sendable {
     /// This node starts with an empty log. It may have been a voter whose disk was cleared.
     package mutating func forget() { forgottenIndex = .max }
 
-    // MARK: What comes in
+    // MARK: Events
 
     package mutating func advance(to now: Instant, effects: inout [RaftEffect]) {
         switch role {
@@ -248,7 +247,7 @@ package struct Raft: Sendable {
         case .voteRequest(let request):
             send(.voteReply(isPreVote: request.isPreVote, isGranted: false), to: sender, effects: &effects)
         case .append, .snapshot:
-            // A leader that is none any more learns it from the term.
+            // The reply's term makes a deposed leader step down.
             send(.mismatch(hint: 0), to: sender, effects: &effects)
         default: break
         }
@@ -300,8 +299,8 @@ package struct Raft: Sendable {
         resetElectionDeadline(now)
     }
 
-    /// Notes a sign of life of the present term's leader; false where this node leads itself, which no honest message
-    /// denies.
+    /// Records a message from the current term's leader. Returns false if this node is that leader, in which case the
+    /// message is invalid.
     private mutating func hear(_ leader: NodeID, now: Instant) -> Bool {
         switch role {
         case .leader: return false

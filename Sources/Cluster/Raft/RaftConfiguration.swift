@@ -1,6 +1,6 @@
 /// The settings of the log; equal on all nodes. All times in milliseconds.
 package struct RaftConfiguration: Hashable, Sendable {
-    /// The leader is heard so often. Shorter: more messages, and room for shorter election timeouts.
+    /// The heartbeat interval. A shorter one costs more messages and allows shorter election timeouts.
     package var heartbeatMilliseconds: UInt64 = 50
     /// The election timeout is drawn anew each time between this value and the next, so that two voters rarely stand at
     /// once. The minimum must span several heartbeats.
@@ -10,7 +10,7 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// A leader whose write takes this long hands off, if a quorum of the voters has faster disks.
     package var diskTimeoutMilliseconds: UInt64 = 500
 
-    /// Entries in one message. More: fewer round trips for who lags behind.
+    /// The most entries in one message. A higher limit saves round trips for a lagging follower.
     package var messageEntriesMax = 256
     /// Bytes of commands, or of a snapshot, in one message. A single command may not be larger.
     package var messageBytesMax = 256 * 1024

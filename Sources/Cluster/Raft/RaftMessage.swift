@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What the nodes of a log say to each other. All may be lost, doubled, late and out of order.
+/// A Raft message. It may be lost, duplicated, delayed or reordered.
 package struct RaftMessage: Hashable, Sendable {
     /// The sender's term.
     package var term: UInt64
@@ -14,11 +14,11 @@ package struct RaftMessage: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
         case voteRequest(VoteRequest)
         case voteReply(isPreVote: Bool, isGranted: Bool)
-        /// Entries for a follower; without entries, the leader's sign of life.
+        /// Entries for a follower; a heartbeat if there are none.
         case append(LogSegment, commitIndex: UInt64)
         /// The follower's log is the leader's up to `received`; up to `stored` it is on disk.
         case appended(received: UInt64, stored: UInt64)
-        /// The follower lacks the entry before those that came, or has another; up to `hint` its log may match.
+        /// The entry before the received ones is missing or conflicts. The follower's log may match up to `hint`.
         case mismatch(hint: UInt64)
         case snapshot(SnapshotPart)
         /// The follower has so many bytes of the state of the snapshot at that index.
@@ -33,7 +33,7 @@ package struct RaftMessage: Hashable, Sendable {
 package struct VoteRequest: Hashable, Sendable {
     /// Asks only whether the receiver would vote for the sender in the next term.
     package var isPreVote: Bool
-    /// The leader has asked the sender to take over, so that it is no reason to refuse that the leader is well.
+    /// The leader has asked the sender to take over, so a live leader is no reason to refuse the vote.
     package var isHandoff: Bool
     /// Index and term of the sender's last entry.
     package var lastIndex: UInt64
@@ -75,11 +75,11 @@ package struct SnapshotPart: Hashable, Sendable {
     }
 }
 
-/// What a node wants done, in this order.
+/// Actions that the caller must perform, in order.
 package enum RaftEffect: Hashable, Sendable {
     case send(RaftMessage, to: NodeID)
-    /// Bring this to disk, sync it, and call `stored` or `storageFailed`. There is one write at a time. Its segment is
-    /// how the owner learns of entries that are in the log and not committed yet; no answer counts them before.
+    /// Write and sync this, then call `stored` or `storageFailed`. There is one write at a time. The segment shows the
+    /// caller uncommitted entries before any reply acknowledges them.
     case store(LogWrite)
     /// An entry is committed. Each index comes once in a node's run, in order, and never another entry for it.
     case apply(LogEntry, index: UInt64)

@@ -72,7 +72,7 @@ struct ReplicatedLog: Sendable {
         return LogSegment(previousIndex: index, previousTerm: term, entries: Array(segment.entries[start..<end]))
     }
 
-    /// Puts a snapshot of the own entries in their place, but for some that are kept.
+    /// Replaces entries with a local snapshot, but keeps the last `retained` of them.
     mutating func compact(_ snapshot: LogSnapshot, retained: Int) {
         self.snapshot = snapshot
         while voterHistory.count > 1, voterHistory[1].index <= snapshot.index { voterHistory.removeFirst() }
@@ -80,7 +80,7 @@ struct ReplicatedLog: Sendable {
         if snapshot.index > kept { segment.dropFirst(through: snapshot.index - kept) }
     }
 
-    /// Puts another node's snapshot in the place of everything.
+    /// Replaces the whole log with another node's snapshot.
     mutating func replace(by snapshot: LogSnapshot) {
         self.snapshot = snapshot
         segment = LogSegment(previousIndex: snapshot.index, previousTerm: snapshot.term)

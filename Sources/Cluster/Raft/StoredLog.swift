@@ -11,12 +11,12 @@ package struct Ballot: Hashable, Sendable {
     }
 }
 
-/// What is to be brought to disk, in this order. After a crash in the middle a beginning of it may be there: whole
-/// parts, and of the segment its first entries.
+/// Changes to write to disk, in this order. A crash may leave a prefix: complete fields, and the first entries of the
+/// segment.
 package struct LogWrite: Hashable, Sendable {
     package var ballot: Ballot?
     package var snapshot: LogSnapshot?
-    /// Takes the place of all that stood after its `previousIndex`.
+    /// Replaces all entries after its `previousIndex`.
     package var segment: LogSegment?
 }
 
@@ -47,7 +47,7 @@ package struct StoredLog: Hashable, Sendable {
             }
         }
         guard var new = write.segment else { return }
-        // Entries that the snapshot covers have nothing to stand on any more.
+        // Skip the entries that the snapshot already covers.
         new.dropFirst(through: min(snapshot.index, new.lastIndex))
         guard new.previousIndex >= snapshot.index else { return }
         precondition(

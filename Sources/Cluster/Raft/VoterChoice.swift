@@ -3,7 +3,7 @@ package import ClusterCore
 /// A member that could become a voter. Nodes that have left are not included.
 package struct VoterCandidate: Hashable, Sendable {
     package var id: NodeID
-    /// What fails together with the node (a rack, a site); empty: the node fails alone.
+    /// The node's failure domain, such as a rack or a site; if empty, the node is a domain of its own.
     package var zone: String
     /// Whether it has been a full member for long enough to be relied on.
     package var isSettled: Bool
@@ -22,7 +22,7 @@ package struct VoterCandidate: Hashable, Sendable {
 package enum VoterChoice {
     package static let votersMax = 5
 
-    /// The largest number of voters that so many nodes can be.
+    /// The largest allowed number of voters among `count` nodes.
     private static func odd(_ count: Int) -> Int {
         let count = min(count, votersMax)
         return max(1, count % 2 == 0 ? count - 1 : count)
@@ -33,11 +33,11 @@ package enum VoterChoice {
         Array(founders.sorted().prefix(odd(founders.count)))
     }
 
-    /// Who should vote from now on; the present voters, where nothing is to be gained. Sorted by id.
+    /// The desired voters, sorted by id; the current ones if a change would gain nothing.
     ///
-    /// Voters that are gone make room for others. Where no others are left they stay, as long as they are members:
-    /// with three voters of which one is down, nothing is lost when it comes back. Voters are in distinct zones where
-    /// there are enough; beyond that, who votes already goes on.
+    /// Voters that are gone are replaced. Without a replacement they stay as long as they are members, so one of three
+    /// voters can be down and simply return. Voters are in distinct zones if there are enough. Beyond that, current
+    /// voters are preferred.
     package static func next(after present: [NodeID], among members: [VoterCandidate]) -> [NodeID] {
         var rest = members.filter { ($0.isSettled && !$0.isGone) || present.contains($0.id) }
         let well = rest.count { !$0.isGone }

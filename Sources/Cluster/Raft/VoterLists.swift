@@ -32,7 +32,7 @@ package struct VoterLists: Hashable, Sendable {
         current.contains(id) || next?.contains(id) == true
     }
 
-    /// Whether those nodes are a majority of each list. None is a majority of an empty list.
+    /// Whether those nodes are a majority of each list. Always false for an empty list.
     package func isQuorum(_ isIncluded: (NodeID) -> Bool) -> Bool {
         func isMajority(_ list: [NodeID]) -> Bool { list.count(where: isIncluded) * 2 > list.count }
         return isMajority(current) && (next.map(isMajority) ?? true)

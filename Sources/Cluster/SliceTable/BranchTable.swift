@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A history of its own: the log went on from an entry with other voters, since no majority of the last ones was there.
+/// A fork of the log: it continued from an entry with new voters, because the old ones had no quorum.
 package struct Branch: Hashable, Comparable, Sendable {
     /// Index of the last entry that it shares with the branch before; 0 for the first one of a cluster.
     package var sharedIndex: UInt64
@@ -31,26 +31,26 @@ package struct Branch: Hashable, Comparable, Sendable {
     }
 }
 
-/// The branches that a table came through, and what was agreed with others.
+/// A table's branch history, and its records of meetings with other branches.
 package struct BranchTable: Hashable, Sendable {
-    /// What this branch has, as it was when it met another.
+    /// This branch's weight when it met another. The heavier branch continues.
     package struct Weight: Hashable, Sendable {
         /// The other branch's id.
         package var other: UInt64
         package var slices: UInt32
     }
 
-    /// Where two tables parted.
+    /// The point at which two tables diverged.
     package struct Parting: Hashable, Sendable {
         /// Index of the last entry that both have; 0 where none is known.
         package var sharedIndex: UInt64
-        /// Which branch each began then; nil for the one that went on as it was.
+        /// The branch that each side started there; nil for a side that stayed in the shared branch.
         package var own: Branch?
         package var other: Branch?
     }
 
-    /// So many branches are kept. Tables that parted before the oldest of them are taken for strangers, which costs what
-    /// the one that ends had, and no more.
+    /// The length of the history. Tables that diverged earlier count as unrelated clusters, which costs only the items
+    /// of the side that ends.
     package static let branchesMax = 64
 
     /// Oldest first, the present one last.
@@ -61,7 +61,7 @@ package struct BranchTable: Hashable, Sendable {
 
     package init() {}
 
-    /// Came through these branches; the oldest of too many are forgotten.
+    /// Keeps the newest `branchesMax` branches.
     init(_ branches: [Branch]) { all = Array(branches.suffix(Self.branchesMax)) }
 
     /// Names the present branch; 0 before there is any.
@@ -69,7 +69,7 @@ package struct BranchTable: Hashable, Sendable {
 
     package func weight(against other: UInt64) -> UInt32? { weights.first { $0.other == other }?.slices }
 
-    /// Where another table, which came through these branches, parted from this one.
+    /// Where a table with that branch history diverged from this one.
     package func parting(from others: [Branch]) -> Parting {
         guard let last = all.lastIndex(where: { others.contains($0) }), let match = others.firstIndex(of: all[last])
         else {
@@ -80,7 +80,7 @@ package struct BranchTable: Hashable, Sendable {
         return Parting(sharedIndex: min(own?.sharedIndex ?? .max, other?.sharedIndex ?? .max), own: own, other: other)
     }
 
-    /// The table of a branch that begins now: nothing was agreed with others so far.
+    /// The history with a new branch appended, without weights or returned generations.
     func branched(_ branch: Branch) -> BranchTable { BranchTable(all + [branch]) }
 
     /// Whether a generation, or a later one of its node, has come back.

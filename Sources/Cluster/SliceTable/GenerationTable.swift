@@ -1,16 +1,16 @@
 import ClusterCore
 
-/// Which generations last, which have ended, and which of these may still have a lease.
+/// Tracks which generations are active, which have ended, and which of those may still have a lease.
 struct GenerationTable: Hashable, Sendable {
     struct Node: Hashable, Sendable {
         var id: NodeID
-        /// The generation that lasts; 0 where none does.
+        /// The active generation; 0 if there is none.
         var generation: UInt64 = 0
         /// The latest generation that ended. It and all before it get no lease, ever.
         var endedGeneration: UInt64 = 0
     }
 
-    /// A generation that has ended, while its last lease may run.
+    /// A generation that has ended, but whose last lease may still be valid.
     struct End: Hashable, Sendable {
         var number: UInt32
         var nodeGeneration: NodeGeneration
@@ -26,7 +26,7 @@ struct GenerationTable: Hashable, Sendable {
 
     init() {}
 
-    /// What a snapshot says.
+    /// Restores the table from a snapshot.
     init(nodes: [Node], ends: [End], endCount: UInt32) {
         self.nodes = nodes
         self.ends = ends
@@ -41,7 +41,7 @@ struct GenerationTable: Hashable, Sendable {
 
     private func rank(of id: NodeID) -> Int { slotsByID.partitionPoint { nodes[Int($0)].id < id } }
 
-    /// The slot of a generation that lasts.
+    /// The slot of an active generation.
     func slot(of nodeGeneration: NodeGeneration) -> NodeSlot? {
         guard nodeGeneration.generation > 0, let slot = slot(of: nodeGeneration.node) else { return nil }
         return nodes[Int(slot)].generation == nodeGeneration.generation ? slot : nil
@@ -52,9 +52,9 @@ struct GenerationTable: Hashable, Sendable {
         return nodeGeneration.generation <= nodes[Int(slot)].endedGeneration
     }
 
-    /// The slot of a generation that an entry names to take part; nil where it has ended or an earlier one has not.
+    /// Activates a generation and returns its slot; nil if it has ended or an earlier one is still active.
     ///
-    /// That a generation is there proves that the earlier ones of its node are over.
+    /// A new generation proves that the earlier ones of its node have stopped serving.
     mutating func admit(_ nodeGeneration: NodeGeneration) -> NodeSlot? {
         if let slot = slot(of: nodeGeneration) { return slot }
         guard nodeGeneration.generation > 0, !hasEnded(nodeGeneration) else { return nil }
@@ -72,10 +72,10 @@ struct GenerationTable: Hashable, Sendable {
 
     /// Ends a generation and all before it.
     ///
-    /// - Returns: the slot of the generation that lasted until now, and the number of its end; nil where none did.
+    /// - Returns: the slot of the generation that was active, and the number of its end; nil if none was active.
     mutating func end(_ nodeGeneration: NodeGeneration, isOver: Bool) -> (slot: NodeSlot, number: UInt32)? {
         guard nodeGeneration.generation > 0, !hasEnded(nodeGeneration) else { return nil }
-        // One that held nothing is remembered too.
+        // The end is recorded even for a node that has no slot yet.
         guard let slot = slot(of: nodeGeneration.node) ?? admit(nodeGeneration) else { return nil }
         let last = nodes[Int(slot)].generation
         nodes[Int(slot)].endedGeneration = nodeGeneration.generation
@@ -93,6 +93,6 @@ struct GenerationTable: Hashable, Sendable {
         }
     }
 
-    /// Whether all generations are over that ended up to a number.
+    /// Whether the leases have expired for all ends up to that number.
     func areOver(through number: UInt32) -> Bool { ends.first.map { $0.number > number } ?? true }
 }

@@ -5,7 +5,7 @@ package struct SliceView: Hashable, Sendable {
     package var row: SliceRow
     /// This node's slot; nil where its generation has ended or the table does not know it yet.
     package var own: NodeSlot?
-    /// Whether none that may have served the slice, and has ended, can have a lease.
+    /// Whether the leases of all ended generations that may have served the slice have expired.
     package var areEarlierOver: Bool
     var rules: SliceRules = .all
 
@@ -16,19 +16,19 @@ package struct SliceView: Hashable, Sendable {
         self.rules = rules
     }
 
-    /// Of a node that has applied nothing.
+    /// The view of a node that has applied no entries.
     package init() { self.init(row: SliceRow(), own: nil, areEarlierOver: false, rules: .all) }
 
-    /// Whether it is to serve the slice. A row without replicas names who had the last one: that node's next generation has
-    /// nothing, unless it goes on with what the last one had, by an entry of its own.
+    /// Whether this node is the primary. A row without in-sync replicas still names its last primary, but that node's
+    /// next generation gets the slice only through a `resume` entry.
     package var isPrimary: Bool { own.map { row.primary == $0 && row.inSync.contains($0) } ?? false }
     package var isPrevious: Bool { own != nil && row.previous == own }
 }
 
 /// What a node does for one slice: prepares to serve, serves, releases the slice.
 ///
-/// Writes, streams and leases are others' work; this says when they may begin and whom they wait for. All calls but
-/// `apply` take the view of the entries that the node has applied.
+/// It decides when writes and streams may begin and which replicas they wait for; other types implement them and the
+/// leases. All calls but `apply` take the view of the entries that the node has applied.
 package struct ServingState: Hashable, Sendable {
     /// An entry of this node that may or may not be recorded.
     package struct Proposal: Hashable, Sendable {
@@ -40,7 +40,7 @@ package struct ServingState: Hashable, Sendable {
         }
 
         package var kind: Kind
-        /// Whom it is about; the node itself where it settles.
+        /// The replica that it concerns; this node for `settle`.
         package var replica: NodeSlot
         /// The node had applied the log up to here. The proposal is decided when the slice has changed since.
         package var knownIndex: UInt64
@@ -54,13 +54,13 @@ package struct ServingState: Hashable, Sendable {
 
     /// The epoch in which the node serves; 0 where it does not.
     package private(set) var servingEpoch: UInt32 = 0
-    /// The epoch to whose primary the node has released the slice, the last time.
+    /// The epoch of the primary to which this node last released the slice.
     package private(set) var releasedEpoch: UInt32 = 0
     /// The epoch for which the last primary said that it has released the slice to this node.
     package private(set) var grantedEpoch: UInt32 = 0
     /// The newest epoch that the node has prepared to serve, or has served.
     private var ownEpoch: UInt32 = 0
-    /// The replicas that were made equal for it.
+    /// The replicas that have been resynced for that epoch.
     package private(set) var equalReplicas = SlotSet()
     /// Its content is from this empty start or a later epoch.
     package private(set) var emptyEpoch: UInt32 = 0
@@ -88,9 +88,9 @@ package struct ServingState: Hashable, Sendable {
 
     // MARK: Beginning
 
-    /// Whether the slice is this node's to prepare: all who served it have released it, or are over.
+    /// Whether this node may prepare to serve: all earlier primaries have released the slice or lost their leases.
     ///
-    /// The old primary's word is enough, for it had begun only when all before it were.
+    /// The previous primary's release suffices, because the same condition held when it began to serve.
     package func isNext(_ view: SliceView) -> Bool {
         guard view.isPrimary, servingEpoch == 0, releasedEpoch < view.row.epoch else { return false }
         return isGranted(view) || (view.row.previous == nil && view.areEarlierOver)
@@ -101,8 +101,8 @@ package struct ServingState: Hashable, Sendable {
     /// The last primary has released the slice to this node, in that epoch.
     package mutating func grant(epoch: UInt32) { grantedEpoch = max(grantedEpoch, epoch) }
 
-    /// From now on the node's content is what the others are made equal to: it takes no earlier primary's writes any more.
-    /// One that has ended and does not know it may still send some.
+    /// Makes this node's content the source for resyncs. It rejects the writes of earlier primaries from now on: one
+    /// that does not know that it is fenced may still send some.
     package mutating func prepare(_ view: SliceView) {
         precondition(isNext(view), "epoch \(view.row.epoch) is not this node's to prepare")
         ownEpoch = view.row.epoch
@@ -141,9 +141,9 @@ package struct ServingState: Hashable, Sendable {
         return result
     }
 
-    /// Whether a node resyncs from, or takes writes of, a stream that began in an epoch. Not of one from before the slice
-    /// began empty, whose writes are gone; not of one that this node's log does not know yet, for an empty start on the
-    /// way there would throw away what it resynced; and of none that is older than what it prepared itself.
+    /// Whether this node accepts a stream that began in `epoch`. It refuses epochs before the last empty start, whose
+    /// writes are gone; epochs that its log has not reached, since an unapplied empty start would discard the resynced
+    /// items; and epochs older than the one that it has prepared itself.
     package func takesStream(of epoch: UInt32, _ view: SliceView) -> Bool {
         if epoch <= ownEpoch, view.rules.ignoresEarlierPrimaries { return false }
         return (epoch >= view.row.emptyEpoch && epoch <= view.row.epoch) || !view.rules.ignoresOldStreams
@@ -172,8 +172,8 @@ package struct ServingState: Hashable, Sendable {
 
     // MARK: Releasing
 
-    /// Whether the node may stop serving and say so to the next primary, once no write is under way. Not while a proposal
-    /// is: a drop that is recorded then could bring the slice back to a node that has released the slice.
+    /// Whether the node may release the slice to the next primary, once no write is in flight. Not while a proposal is
+    /// undecided: a committed drop could return the slice to this node after the release.
     package func mayRelease(_ view: SliceView) -> Bool {
         guard servingEpoch > 0, view.isPrevious, !view.isPrimary else { return false }
         return proposal == nil || !view.rules.decidesBeforeRelease
@@ -181,7 +181,7 @@ package struct ServingState: Hashable, Sendable {
 
     /// Stops serving.
     ///
-    /// - Returns: the epoch that the next primary is told is its own.
+    /// - Returns: the epoch to grant to the next primary.
     package mutating func release(_ view: SliceView) -> UInt32 {
         precondition(mayRelease(view), "epoch \(view.row.epoch) is not to be let go")
         servingEpoch = 0

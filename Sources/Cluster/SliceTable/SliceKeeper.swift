@@ -5,12 +5,12 @@
 //      ▲                                                                    │
 //      └────────────────────────── the log names another ◀──────────────────┘
 //
-// Every node that has a replica, or is to have one, gets a *stream* of the primary's writes. It begins with what the primary
-// has (`StreamWatermark`): who has the same follows at once, who has not is sent what it lacks first. Answers wait for the
-// replicas that the log names; `ServingState` knows which these are and when the node may do what.
+// Every current or prospective replica gets a *stream* of the primary's writes, which begins with the primary's
+// `StreamWatermark`. A replica with an equal watermark follows at once; any other is resynced first. Replies wait for
+// the in-sync replicas. `ServingState` tracks these, and which transitions are allowed.
 //
-// The store, the bytes and the connections are the owner's. It asks `next` what to do until there is nothing, after news
-// of the log, of a stream, or of the ring, and when time has passed.
+// The caller owns the store, buffers and connections. It calls `next` until that returns nil, after any change of the
+// log, a stream or the ring, and when time has passed.
 
 package import ClusterCore
 
@@ -18,12 +18,12 @@ package import ClusterCore
 package struct StreamWatermark: Hashable, Sendable {
     /// The number of writes so far.
     package private(set) var position: UInt64 = 0
-    /// Over all of them.
+    /// A checksum of those writes.
     package private(set) var sum: UInt64 = 0
 
     package init() {}
 
-    /// As another node told it.
+    /// A watermark received from another node.
     package init(position: UInt64, sum: UInt64) {
         self.position = position
         self.sum = sum
@@ -35,11 +35,11 @@ package struct StreamWatermark: Hashable, Sendable {
         sum &+= KeyHash.mix(hash ^ KeyHash.mix(position))
     }
 
-    /// Content that is between two watermarks is like nobody else's.
+    /// Makes the watermark differ from all others, for content that no position describes.
     ///
     /// - Parameters:
-    ///   - stream: that `nodeGeneration` opened last, or that is followed.
-    ///   - isFollower: whether the content is that of who follows it: the two ends had the same before.
+    ///   - stream: the stream that `nodeGeneration` opened last, or the one being followed.
+    ///   - isFollower: distinguishes the stream's two ends, which may have had equal watermarks.
     mutating func invalidate(_ stream: UInt64, of nodeGeneration: NodeGeneration, isFollower: Bool) {
         let name = KeyHash.mix(
             nodeGeneration.node.high ^ KeyHash.mix(nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.generation))
@@ -54,14 +54,14 @@ package struct SliceKeeper: Sendable {
         package let replica: NodeSlot
         /// Rises with each stream of this slice that the node opens.
         package let stream: UInt64
-        /// The position that it has; nil until it has had everything once.
+        /// The acknowledged position; nil until its initial resync is complete.
         package fileprivate(set) var acknowledged: UInt64?
-        /// Whether answers waited for it as a replica of the log.
+        /// Whether it was among `ServingState.awaitedReplicas` at the last check.
         fileprivate var isCounted = false
-        /// Answers wait for it though the log does not name it yet: it is to be added once it has everything up to here,
-        /// which clients may have seen before.
+        /// Set if replies wait for it although it is not in sync yet. It is added once it reaches this position, up to
+        /// which clients may have seen writes.
         fileprivate var awaitedFrom: UInt64?
-        /// Answers have waited for it too long once: it is added if it catches up by itself.
+        /// It has delayed replies for too long once, so it is added only if it catches up without being waited for.
         fileprivate var isSlow = false
 
         init(replica: NodeSlot, stream: UInt64) {
@@ -70,12 +70,12 @@ package struct SliceKeeper: Sendable {
         }
     }
 
-    /// Whose writes this node takes.
+    /// The node whose stream this node follows.
     private struct Leader: Hashable, Sendable {
         var nodeGeneration: NodeGeneration
         var epoch: UInt32
         var stream: UInt64
-        /// Whether everything has come that the leader had at the beginning.
+        /// Whether the initial resync is complete.
         var isComplete: Bool
     }
 
@@ -83,43 +83,42 @@ package struct SliceKeeper: Sendable {
     package enum Step: Hashable, Sendable {
         /// Offer a stream of the epoch to that node.
         case open(Follower, epoch: UInt32)
-        /// Tell that node, before anything else is answered, that the log's entry with that index dropped its replica. It
-        /// may not have heard of it when this node and the voters are gone.
+        /// Before any further reply, notify that node that the entry at `index` dropped its replica. It might otherwise
+        /// never find out, if this node and the voters become unreachable.
         case dismiss(Follower, index: UInt64)
         /// Send that node nothing more.
         case close(Follower)
         /// Answer clients from now on.
         case serve
-        /// Tell the next primary, at the end of its stream, that the slice is its own in that epoch.
+        /// Grant the slice to the next primary for that epoch, as the last message of its stream.
         case release(to: NodeSlot, epoch: UInt32)
-        /// Have this recorded. The same again after a while, as long as `proposal` stands.
+        /// Propose this to the log, and retry as long as `proposal` is set.
         case propose(ServingState.Proposal)
     }
 
-    /// What a node knows beside the log when it decides.
+    /// The inputs of a decision other than the log.
     package struct Situation {
         /// The desired owners of the slice, starting with the preferred primary.
         package var owners: SlotList
         package var hasLease: Bool
         /// Whether answers wait for replicas.
         package var hasUnanswered: Bool
-        /// Whether an answer, or the beginning, has waited for replicas for too long: those that lack something are dropped.
+        /// Whether a reply or a takeover has waited too long for replicas. Those that lag are dropped.
         package var isLate: Bool
-        /// Nodes for which answers of any slice have waited for too long: from now on answers wait for them a moment only.
+        /// Nodes that have delayed the replies of any slice for too long. Replies now wait for them only briefly.
         ///
-        /// They stay replicas of what nobody writes to. Were they dropped from all at once, a node that paused for
-        /// a tenth of a second would leave the primary alone with everything, and a crash right then would lose it.
+        /// They remain replicas of slices without writes. If they were dropped from all slices, a pause of 0.1 s would
+        /// leave the primary with the only copy of everything, and a crash then would lose it.
         package var late: SlotList
         /// Replicas that are busy, not silent. Replies go on waiting for them as long as their streams work.
         package var progressing: SlotList
-        /// Whether an answer has waited for that moment.
+        /// Whether a reply has used up the brief wait for the nodes in `late`.
         package var hasWaited: Bool
         /// Up to here the node has applied the log.
         package var appliedIndex: UInt64
         /// Nodes to which a stream can be opened.
         package var reachable: SlotList
-        /// Nodes that are about to stop: they are given nothing. A replica that one has counts until its generation has
-        /// ended.
+        /// Nodes that are about to stop, and get no new slices. Their replicas count until their generation has ended.
         package var stopping: SlotList
         /// Replicas that still compare their items with this node's. A transfer to one of them waits.
         package var comparing: SlotList
@@ -151,12 +150,12 @@ package struct SliceKeeper: Sendable {
         }
     }
 
-    /// What becomes of an offer.
+    /// The reply to the offer of a stream.
     package enum OfferAnswer: Hashable, Sendable {
         case refused
-        /// This node has the same, and follows.
+        /// The watermarks are equal, so this node follows at once.
         case equal
-        /// It needs what the other has, first.
+        /// This node needs a resync first.
         case lacking
     }
 
@@ -164,14 +163,14 @@ package struct SliceKeeper: Sendable {
     package private(set) var watermark = StreamWatermark()
     package private(set) var followers: [Follower] = []
     private var leader: Leader?
-    /// A replica may have answered clients by itself up to here, though it has not said so.
+    /// A replica may have replied to clients up to this position, before its acknowledgement arrived here.
     private var answeredByReplica: UInt64 = 0
     /// The epoch of the streams to the followers.
     private var streamEpoch: UInt32 = 0
     private var lastStream: UInt64 = 0
-    /// The stream that this node followed broke then.
+    /// When the stream that this node followed broke.
     private var brokenAt: Instant?
-    /// The log's entry that dropped this replica, by the primary's word.
+    /// The index of the entry that dropped this replica, as reported by the primary.
     private var dismissedIndex: UInt64 = 0
 
     package init() {}
@@ -182,7 +181,7 @@ package struct SliceKeeper: Sendable {
         servingState = ServingState(emptyEpoch: emptyEpoch)
     }
 
-    // MARK: What there is to know
+    // MARK: Queries
 
     /// The content is from this empty start or a later epoch.
     package var emptyEpoch: UInt32 { servingState.emptyEpoch }
@@ -190,20 +189,20 @@ package struct SliceKeeper: Sendable {
     /// The epoch in which this node serves the slice; 0 where it does not. It needs a lease too.
     package var servingEpoch: UInt32 { servingState.servingEpoch }
 
-    /// What this node wants recorded and is not decided.
+    /// This node's undecided proposal.
     package var proposal: ServingState.Proposal? { servingState.proposal }
 
     /// Whether the slice is this node's to serve as soon as the other replicas are equal, or have been dropped.
     package func awaitsReplicas(_ view: SliceView) -> Bool { servingState.isNext(view) && !servingState.mayBegin(view) }
 
-    /// Whom an answer waits for: the replicas that the log names, and who is about to be one.
+    /// The replicas that a reply waits for: those in sync, and those about to be added.
     package func awaitedReplicas(_ view: SliceView) -> SlotSet {
         var result = servingState.awaitedReplicas(view)
         for follower in followers where follower.awaitedFrom != nil { result.insert(follower.replica) }
         return result
     }
 
-    /// Shows where `followers` lies, without a look at what it has. Mutating only so that nothing is copied.
+    /// Passes the address of `followers` without reading the array. Mutating only to avoid a copy.
     package mutating func withFollowers(_ body: (UnsafePointer<[Follower]>) -> Void) {
         withUnsafePointer(to: &followers, body)
     }
@@ -269,7 +268,7 @@ package struct SliceKeeper: Sendable {
             if let step = open(owner, situation) { return step }
         }
         func isLate(_ replica: NodeSlot) -> Bool {
-            // Where its stream broke, what it knows counts on the whole time (`isDoubtful`).
+            // A replica with a broken stream gets the full deadline, because `isDoubtful` relies on that.
             guard let acknowledged = follower(replica)?.acknowledged else { return situation.isLate }
             let isOverdue = situation.isLate || (situation.hasWaited && situation.late.contains(replica))
             return isOverdue && acknowledged < watermark.position && !situation.progressing.contains(replica)
@@ -313,7 +312,7 @@ package struct SliceKeeper: Sendable {
         return .serve
     }
 
-    /// Streams of an earlier epoch are over.
+    /// Drops the streams of an earlier epoch.
     private mutating func beginStreams(_ view: SliceView) {
         guard streamEpoch != view.row.epoch else { return }
         streamEpoch = view.row.epoch
@@ -330,9 +329,9 @@ package struct SliceKeeper: Sendable {
         return .open(new, epoch: streamEpoch)
     }
 
-    /// Brings the slice nearer to the desired placement: new replicas, then another primary, then no replicas beyond.
+    /// The next step towards the desired placement: add replicas, transfer the primary role, drop surplus replicas.
     ///
-    /// An owner that is away is not waited for where this node is to go: the next one takes over.
+    /// If this node is not a desired owner, it skips unavailable owners and hands off to the next one.
     private mutating func rebalanceStep(_ own: NodeSlot, _ view: SliceView, _ situation: Situation) -> Step? {
         let inSync = view.row.inSync
         func isThere(_ owner: NodeSlot) -> Bool {
@@ -384,12 +383,12 @@ package struct SliceKeeper: Sendable {
         if isAnsweredByReplica { answeredByReplica = watermark.position }
     }
 
-    /// Writes are not counted until the next stream is opened: nobody follows, and none is waited for.
+    /// Invalidates the watermark: without followers, writes are not counted until the next stream is opened.
     package mutating func stopCounting(as nodeGeneration: NodeGeneration) {
         watermark.invalidate(lastStream, of: nodeGeneration, isFollower: false)
     }
 
-    /// A follower has everything up to a position; the first time, it has all that was there before the stream too.
+    /// Records a follower's acknowledged position. The first acknowledgement also completes its resync.
     ///
     /// - Returns: whether it is the first time.
     @discardableResult
@@ -415,8 +414,8 @@ package struct SliceKeeper: Sendable {
 
     // MARK: Streams from others
 
-    /// Somebody who serves the slice, or is to, offers its writes, and says what it has. `slot`: where the log has that
-    /// generation; nil where it has none.
+    /// Handles the offer of a stream, with its watermark, from the current or next primary. `slot` is the sender's slot
+    /// in the table, or nil if it has none.
     package mutating func offer(
         _ stream: UInt64,
         of epoch: UInt32,
@@ -428,8 +427,8 @@ package struct SliceKeeper: Sendable {
         guard view.own != nil, servingState.servingEpoch == 0, servingState.takesStream(of: epoch, view) else {
             return .refused
         }
-        // Another than the epoch's primary offers what it has in a branch of the log that this node left. To follow that one
-        // would be to refuse the primary as long as the epoch lasts.
+        // A sender other than the epoch's primary is in a branch of the log that this node has left. Following it would
+        // make this node refuse the real primary for the rest of the epoch.
         guard epoch != view.row.epoch || (slot != nil && slot == view.row.primary) else { return .refused }
         if let leader {
             let isLater =
@@ -454,20 +453,20 @@ package struct SliceKeeper: Sendable {
 
     /// A write came on the stream that this node follows.
     ///
-    /// - Returns: the position that it has now; nil while it lacks what was there before.
+    /// - Returns: the new position; nil until the resync is complete.
     package mutating func take(_ hash: UInt64) -> UInt64? {
         guard leader?.isComplete == true else { return nil }
         watermark.add(hash)
         return watermark.position
     }
 
-    /// Everything has come that the leader had up to a watermark.
+    /// Completes the resync at the primary's watermark.
     package mutating func complete(_ other: StreamWatermark) {
         leader?.isComplete = true
         watermark = other
     }
 
-    /// What came is not what was sent, or cannot be taken: this node follows nobody, and is like nobody.
+    /// Leaves a stream whose data is corrupt or cannot be applied, and invalidates the watermark.
     package mutating func abandonStream() {
         guard let leader else { return }
         watermark.invalidate(leader.stream, of: leader.nodeGeneration, isFollower: true)
@@ -485,12 +484,12 @@ package struct SliceKeeper: Sendable {
     /// The primary said that the log has dropped this replica.
     package mutating func noteDismissal(_ index: UInt64) { dismissedIndex = max(dismissedIndex, index) }
 
-    /// Whether this replica, which counts by all that the node knows of the log, may lack writes that clients have seen: the
-    /// primary dropped it, or could have without its word coming here.
+    /// Whether this replica may lack acknowledged writes although its log lists it as in sync: the primary has dropped
+    /// it, or could have done so without the notification arriving.
     ///
     /// - Parameters:
-    ///   - milliseconds: how long the primary lives on, at least, before it goes on without this replica.
-    ///   - heard: when the primary gave a sign of life last.
+    ///   - milliseconds: the least time that the primary waits before it continues without this replica.
+    ///   - heard: when the last message came from the primary.
     package func isDoubtful(
         _ view: SliceView,
         after milliseconds: UInt64,

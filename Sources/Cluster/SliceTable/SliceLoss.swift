@@ -1,7 +1,6 @@
 package import ClusterCore
 
-/// Slices of which nobody in a branch of the log can tell whether they were written there, since those who had them are
-/// gone.
+/// Slices whose replicas in a branch of the log are all gone, so that it is unknown whether they were written there.
 package struct SliceLoss: Hashable, Sendable {
     /// The in-sync replicas. If one of them is alive in the other branch, nothing was written without it.
     package var nodeGenerations: [NodeGeneration]
@@ -38,18 +37,18 @@ package struct BranchLosses: Hashable, Sendable {
 }
 
 extension SliceTable {
-    /// What this branch lost after an entry, for another branch to which its nodes come.
+    /// The slices that this branch lost after an index, to be reported to the branch that its nodes join.
     ///
-    /// - Parameter isThere: whether a generation can be asked, or ask itself, what was written.
+    /// - Parameter isThere: whether a generation is available to report its writes.
     package func losses(after index: UInt64, isThere: (NodeGeneration) -> Bool) -> BranchLosses {
-        // With the beginning of a branch end the generations that go on elsewhere.
+        // Generations that a fork ends continue in the other branch, so their slices are not lost.
         let beginnings = branches.all.map { $0.sharedIndex + 1 }
         let areThere = nodeGenerations.nodes.indices.map { isThere(nodeGeneration(in: NodeSlot($0))) }
         func isLost(_ row: SliceRow) -> Bool { row.lostIndex > index && !beginnings.contains(row.lostIndex) }
         var losses = BranchLosses()
         losses.ended = groupSlices { row in
             guard isLost(row) else { return nil }
-            // Where that was not the first time, the last who had it does not know what there was before.
+            // After an earlier empty start, the last replica does not know the writes from before it.
             let isFirst = row.emptyIndex <= index || row.emptyIndex > row.lostIndex
             return isFirst ? SlotSet([row.lostSlot]) : SlotSet()
         }

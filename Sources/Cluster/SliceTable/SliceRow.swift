@@ -1,31 +1,31 @@
 import ClusterCore
 
-/// Who has a slice, by the log.
+/// A slice's primary and in-sync replicas, as recorded in the log.
 package struct SliceRow: Hashable, Sendable {
     /// Index of the last entry that was current for the slice.
     package internal(set) var revision: UInt64 = 0
     /// Rises with every change of primary; 0: the slice has never had one.
     package internal(set) var epoch: UInt32 = 0
-    /// The newest epoch that began with nothing: what a node has from before it is worthless.
+    /// The epoch of the last empty start. Items from earlier epochs are invalid.
     package internal(set) var emptyEpoch: UInt32 = 0
     /// Index of the entry with which that epoch began.
     package internal(set) var emptyIndex: UInt64 = 0
-    /// The last end of a generation that may have served the slice then, by number; 0 where there was none.
+    /// The number of the last end of a generation that may have been serving the slice; 0 if there was none.
     package internal(set) var endNumber: UInt32 = 0
     /// The primary. Without in-sync replicas, the slice waits for this node's next generation, or for an empty start.
     package internal(set) var primary: NodeSlot?
     /// The previous primary, which may not have released the slice yet.
     package internal(set) var previous: NodeSlot?
-    /// Whose end took the last replica.
+    /// The node whose end left the slice without a replica.
     package internal(set) var lostSlot: NodeSlot = 0
-    /// Index of the entry with which that was; 0: it never was.
+    /// The index of the entry that recorded that end; 0 if it never happened.
     package internal(set) var lostIndex: UInt64 = 0
     /// Who has every acknowledged write, the primary included.
     package internal(set) var inSync = SlotSet()
 
     package init() {}
 
-    /// Whether somebody who had applied the log up to an index knows the row.
+    /// Whether a sender that had applied the log up to `knownIndex` saw the current row.
     func isUnchanged(since knownIndex: UInt64, _ rules: SliceRules) -> Bool {
         revision <= knownIndex || !rules.checksRevision
     }
@@ -45,10 +45,10 @@ package struct SliceRow: Hashable, Sendable {
         epoch += 1
     }
 
-    // MARK: What those who serve may change
+    // MARK: Changes by primaries
 
-    /// From the primary, or from who served before and has not released the slice. Where that one drops who was to take
-    /// over, the handoff is called off.
+    /// Removes a replica for the primary, or for the previous one if that has not released the slice. If the previous
+    /// primary drops the next one, the handoff is cancelled.
     mutating func drop(_ replica: NodeSlot, by sender: NodeSlot) {
         guard replica != sender, inSync.contains(replica) else { return }
         inSync.remove(replica)
@@ -73,10 +73,10 @@ package struct SliceRow: Hashable, Sendable {
         if sender == previous { previous = nil }
     }
 
-    // MARK: What befalls it
+    // MARK: Failures and recovery
 
-    /// A generation is over, or will be. Its slice goes back to who served before, since that one may be serving still; else
-    /// to a replica.
+    /// Removes an ended generation. If it was the primary, the slice returns to the previous primary, which may still
+    /// be serving, or else goes to a replica.
     mutating func end(
         _ slot: NodeSlot,
         number: UInt32,
@@ -107,7 +107,7 @@ package struct SliceRow: Hashable, Sendable {
         emptyIndex = index
     }
 
-    /// Newer writes were made elsewhere and are lost: whoever has a replica throws it away.
+    /// Makes all replicas discard their items, because newer writes in another branch are lost.
     mutating func empty(at index: UInt64) {
         guard !inSync.isEmpty else { return }
         epoch += 1
@@ -115,12 +115,12 @@ package struct SliceRow: Hashable, Sendable {
         emptyIndex = index
     }
 
-    /// Nobody has the slice, and it waits for nobody.
+    /// Leaves the slice unassigned, without waiting for any node to return.
     mutating func abandon() {
         (primary, previous, inSync) = (nil, nil, SlotSet())
     }
 
-    /// No replica is left, and the node that had the last one has it still, in its next generation.
+    /// Returns a slice without replicas to the next generation of the node that still has its items.
     mutating func resume(_ slot: NodeSlot) {
         inSync.insert(slot)
         hand(to: slot)

@@ -1,7 +1,7 @@
 // Slices as runs: entries and messages name thousands of them.
 
 extension [Range<Int>] {
-    /// Adds a slice that is above all others: to the last run where it comes next.
+    /// Appends a slice that is higher than all others, extending the last run if it is adjacent.
     package mutating func add(_ slice: Int) {
         if let last, last.upperBound == slice {
             self[count - 1] = last.lowerBound..<(slice + 1)

@@ -10,7 +10,7 @@ extension SliceTable {
     package static let newestLayout: UInt8 = 3
     /// Stands for no node.
     private static let nobody = NodeSlot.max
-    /// Epochs and numbers of ends above this come from no honest node, and could overflow when they rise.
+    /// The largest valid epoch or end number. Higher ones could overflow when they are incremented.
     private static let epochMax = UInt32.max >> 1
 
     package func encode(into buffer: inout ByteBuffer) {

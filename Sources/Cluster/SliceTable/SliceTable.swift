@@ -1,8 +1,8 @@
-// Who has which slice, and who has served it.
+// The primary and the in-sync replicas of every slice.
 //
-// The problem: a write is acknowledged when all replicas have it, so all must agree who the replicas are; one node may
-// serve a slice at a time, so all must agree who that is; and nodes that pause, restart or are cut off must neither
-// serve on nor take over with less than everything. Gossip cannot tell: it differs between nodes for seconds.
+// All nodes must agree on a slice's replicas, because a write is acknowledged when all have it, and on its single
+// primary. Nodes that pause, restart or are partitioned must neither keep serving nor take over with writes missing.
+// Gossip cannot decide this, because its views differ for seconds.
 //
 // The idea is a configuration that is kept apart from the data (Lin et al., "PacificA", 2008): a log in which all nodes
 // read the same entries in the same order. This table is what they add up to. It names the replicas that answers wait
@@ -18,7 +18,7 @@
 package import ClusterCore
 
 package struct SliceTable: Hashable, Sendable {
-    /// So many slices of a node are on their way to others at a time: what a crash then leaves to sort out is bounded.
+    /// The most handoffs that a node has in progress. It bounds the recovery work after a crash.
     package static let transfersMax = 256
     private static let blockSize = 32
 
@@ -43,7 +43,7 @@ package struct SliceTable: Hashable, Sendable {
     /// Only simulations and tests switch a rule off.
     package var rules: SliceRules = .all
 
-    /// Slices that nobody has.
+    /// Creates a table with all slices unassigned.
     package init(sliceCount: Int = Slice.count) {
         precondition(sliceCount > 0, "a table of \(sliceCount) slices")
         self.sliceCount = sliceCount
@@ -53,7 +53,7 @@ package struct SliceTable: Hashable, Sendable {
         }
     }
 
-    /// What a snapshot says.
+    /// Restores a table from a snapshot.
     init(
         appliedIndex: UInt64,
         nodeGenerations: GenerationTable,
@@ -82,7 +82,7 @@ package struct SliceTable: Hashable, Sendable {
         }
     }
 
-    // MARK: What there is to know
+    // MARK: Queries
 
     package subscript(slice: Int) -> SliceRow { blocks[slice / Self.blockSize][slice % Self.blockSize] }
 
@@ -101,10 +101,10 @@ package struct SliceTable: Hashable, Sendable {
         slot(of: node).map { nodeGeneration(in: $0).generation } ?? 0
     }
 
-    /// How the slices' rows name a generation; nil where it has ended or no entry has named it.
+    /// A generation's slot; nil if it has ended or no entry has named it.
     package func slot(of nodeGeneration: NodeGeneration) -> NodeSlot? { nodeGenerations.slot(of: nodeGeneration) }
 
-    /// How the slices' rows name the generations of a node; nil where no entry has named one.
+    /// The slot that all generations of a node share; nil if no entry has named one.
     package func slot(of node: NodeID) -> NodeSlot? { nodeGenerations.slot(of: node) }
 
     /// How many slices a generation has given to others and not released yet.
@@ -178,12 +178,12 @@ package struct SliceTable: Hashable, Sendable {
 
     // MARK: Branches
 
-    /// The table as a new branch begins with it.
+    /// The initial table of a new branch.
     ///
     /// - Parameters:
     ///   - founder: who begins it, and votes alone at first.
-    ///   - sharedIndex: up to here the log is the one before.
-    ///   - present: generations that are there too. All others are over: they serve in another branch, if at all.
+    ///   - sharedIndex: the last index that it shares with the previous branch.
+    ///   - present: the generations that join it. All others end here: they serve in another branch, if at all.
     ///   - emptied: slices whose replicas among them may lack writes.
     package func branched(
         by founder: NodeGeneration,
@@ -271,8 +271,8 @@ package struct SliceTable: Hashable, Sendable {
         }
     }
 
-    /// The slot of a generation that takes part; nil where it cannot. A new one has nothing of what only its node had
-    /// before, so no slice waits for it any more.
+    /// Admits a generation and returns its slot; nil if it is refused. A new generation starts without items, so slices
+    /// stop waiting for its node.
     private mutating func admit(_ nodeGeneration: NodeGeneration, at index: UInt64, changed: inout [Int]) -> NodeSlot? {
         if let slot = nodeGenerations.slot(of: nodeGeneration) { return slot }
         guard let slot = nodeGenerations.admit(nodeGeneration) else { return nil }
@@ -280,7 +280,7 @@ package struct SliceTable: Hashable, Sendable {
         return slot
     }
 
-    /// No slice waits any more for what only a node had.
+    /// Unassigns the slices that wait for this node to return with their last replica.
     private mutating func stopWaiting(for nodeGeneration: NodeGeneration, at index: UInt64, changed: inout [Int]) {
         guard waitingCount > 0 else { return }
         let slot = nodeGenerations.slot(of: nodeGeneration.node)
@@ -289,7 +289,7 @@ package struct SliceTable: Hashable, Sendable {
         }
     }
 
-    /// Changes the rows of some slices, and notes which are others now.
+    /// Updates the rows of some slices, and records which have changed.
     private mutating func update(
         _ slices: Range<Int>,
         at index: UInt64,
@@ -330,7 +330,7 @@ package struct SliceTable: Hashable, Sendable {
             update(slices, at: index, changed: &changed) { [rules] row in
                 guard row.primary == sender || row.previous == sender else { return }
                 guard row.isUnchanged(since: change.knownIndex, rules) else { return }
-                // Refused or not, this was the sender's entry: it is decided, and a second one of it does nothing.
+                // Even a refused change advances the revision, so the proposal is decided and a duplicate is ignored.
                 row.revision = index
                 switch (change.action, subject) {
                 case (.drop, let replica?): row.drop(replica, by: sender)
@@ -355,7 +355,7 @@ package struct SliceTable: Hashable, Sendable {
         let known = nodeGenerations.slot(of: nodeGeneration.node).map { self.nodeGeneration(in: $0) }
         let end = nodeGenerations.end(nodeGeneration, isOver: isOver)
         defer {
-            // What an earlier generation had is not this one's, and none that follows goes on with it.
+            // This generation never resumed the earlier one's slices, so no later generation can.
             if let known, known.generation < nodeGeneration.generation {
                 stopWaiting(for: known, at: index, changed: &changed)
             }

@@ -1,6 +1,6 @@
-/// Some nodes of a slice in an order, without memory of its own: whoever looks at thousands of slices makes one for each.
+/// An ordered list of a slice's nodes. It does not allocate, because scans create one for each of thousands of slices.
 package struct SlotList: RandomAccessCollection, Sendable {
-    /// The replicas that a slice can have, and as many that are to get one.
+    /// Room for a slice's replicas, and for as many prospective ones.
     package static let countMax = 2 * SlotSet.countMax
 
     private var slots = InlineArray<16, NodeSlot>(repeating: 0)
@@ -14,7 +14,7 @@ package struct SlotList: RandomAccessCollection, Sendable {
         for slot in slots { append(slot) }
     }
 
-    /// One, and whoever else is in a set.
+    /// `first`, followed by the other members of the set.
     package init(first: NodeSlot, _ others: SlotSet) {
         append(first)
         for slot in others where slot != first { append(slot) }

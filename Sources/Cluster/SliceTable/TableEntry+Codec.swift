@@ -4,7 +4,7 @@ package import ClusterCore
 // the one after its last, of two bytes each. What does not fit is an error.
 
 extension ByteReader {
-    /// A number of things, each of which takes at least so many bytes of what is left.
+    /// Reads an element count, and checks that the remaining input has `size` bytes for each element.
     mutating func count(ofBytes size: Int) throws(MalformedBytes) -> Int {
         let count = Int(try integer(UInt32.self))
         guard count <= remaining / size else { throw MalformedBytes() }

@@ -2,24 +2,24 @@ package import ClusterCore
 
 /// An entry of the log about slices and generations. What it does follows from the table and the entry alone.
 package enum TableEntry: Hashable, Sendable {
-    /// A generation takes part from now on: it has a slot, by which primaries name it before they add it. The earlier
-    /// ones of its node are over; where the last one has not ended yet, nothing happens.
+    /// Activates a generation and gives it a slot, which primaries need to add it as a replica. The node's earlier
+    /// generations are then over. It has no effect if the previous one has not ended yet.
     case begin(NodeGeneration)
-    /// Who serves slices changes who has them.
+    /// A primary changes the replicas or the primary of its slices.
     case change(SliceChange)
-    /// The leader ends a generation, or a generation itself once it serves nothing: then `isOver`, and nobody waits for
-    /// its lease. Its slices go to the nodes of `reassignments`, where these have a replica; elsewhere to any replica.
+    /// The leader fences a generation, or a generation that has stopped serving ends itself. With `isOver`, its lease
+    /// is not waited for. Its slices go to the nodes in `reassignments` if those are in sync, else to any replica.
     case end(NodeGeneration, isOver: Bool, reassignments: [SliceAssignment])
     /// The leader knows that the last lease of an ended generation has run out.
     case over(NodeGeneration)
-    /// Slices of which no replica is left, or that nobody had yet, begin with nothing.
+    /// Assigns slices that have no replica left, or never had one. They start empty.
     case startEmpty([SliceAssignment], knownIndex: UInt64)
-    /// Another branch of the log was met, which is named by its id; so many slices this one has. The first such entry
-    /// counts, so that both sides compare the same numbers whenever they look.
+    /// Records this branch's weight against the branch with that id. Only the first such entry counts, so that both
+    /// sides always compare the same numbers.
     case weigh(UInt64, slices: UInt32)
-    /// A generation that was in another branch comes to this one, with nothing. Slices that were written there are
-    /// emptied here, for what this branch has of them is older than what clients have seen; and so are those that were
-    /// lost there, unless a generation that had them is here.
+    /// A generation joins from another branch, without items. Slices written there are emptied here, because their
+    /// items are older than what clients have seen. So are slices lost there, unless a generation that had them is in
+    /// this branch.
     case comeBack(NodeGeneration, emptied: [Range<Int>], lost: [SliceLoss])
     /// The next generation of a node, which still has its items, goes on with the slices of which the one that ended had the
     /// last replica.
@@ -33,14 +33,14 @@ package enum TableEntry: Hashable, Sendable {
     case abandon(NodeGeneration)
 }
 
-/// What the primary of slices wants, or the one before that has not released the slice.
+/// A change proposed by the primary of slices, or by the previous primary before it releases them.
 package struct SliceChange: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
-        /// That replica is waited for no more.
+        /// Removes that replica from the in-sync set.
         case drop(NodeGeneration)
-        /// That generation has everything and is waited for from now on.
+        /// Adds a resynced replica to the in-sync set.
         case add(NodeGeneration)
-        /// That replica is to serve.
+        /// Makes that replica the primary.
         case transfer(to: NodeGeneration)
         /// The sender has released what it transferred.
         case settle
@@ -65,7 +65,7 @@ package struct SliceChange: Hashable, Sendable {
 /// Who gets a run of slices.
 package struct SliceAssignment: Hashable, Sendable {
     package var slices: Range<Int>
-    /// The first is to serve.
+    /// The first is the primary.
     package var owners: [NodeGeneration]
 
     package init(_ slices: Range<Int>, to owners: [NodeGeneration]) {
