@@ -2,7 +2,7 @@ package import ClusterCore
 package import Encryption
 package import Membership
 
-/// What came of an operator's order.
+/// The result of an admin request that changes state.
 package enum OrderOutcome: Hashable, Sendable {
     case accepted
     case unknownNode

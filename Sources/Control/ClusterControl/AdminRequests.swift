@@ -10,9 +10,9 @@ struct AdminRequests: Sendable {
 
     private var orders = OrderBook()
     private var questions = QuestionBook()
-    /// Nil where this node checks nobody.
+    /// Nil unless a doctor check is running.
     private(set) var checker: DoctorChecker?
-    /// Done, for the shell.
+    /// The result of a doctor check, until the shell takes it.
     private var finishedDoctorCheck: DoctorCheck?
 
     /// Orders have no deadline here: ticks are short while one waits.

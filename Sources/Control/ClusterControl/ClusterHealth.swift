@@ -2,13 +2,13 @@ import ClusterCore
 package import Membership
 import PeerProtocol
 
-// How the cluster stands, judged once: whatever shows it shows this.
+// The cluster's health, computed in one place for everything that displays it.
 //
-// Two questions are behind it: are all requests served, and would they be after the next loss? The second one is answered by
-// where the replicas lie, who votes, and what a side without a majority may do; the number of replicas alone tells neither.
-// What somebody has planned is no reason to wake anybody: a drain, a restart, a cluster that has just been started.
+// It answers two questions: are all requests served, and would they be after the next failure? The second depends on
+// replica placement, the voters and the partition policy, not only on the number of replicas. Planned changes, such as
+// a drain, a restart or a cluster's start, must not raise an alert.
 
-/// How bad it is.
+/// Health levels, in ascending severity.
 package enum HealthLevel: String, CaseIterable, Comparable, Hashable, Sendable {
     /// Every slice is served and has all its replicas.
     case ok
@@ -27,34 +27,34 @@ package enum HealthLevel: String, CaseIterable, Comparable, Hashable, Sendable {
     package var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
 }
 
-/// A level, what is the case, why, and what to do.
+/// A health level with its summary, cause and recommended action.
 package struct ClusterHealth: Hashable, Sendable {
     package var level: HealthLevel
     package var sentence: String
-    /// Nil where the sentence says all.
+    /// Nil if the summary needs no explanation.
     package var reason: String?
-    /// Nil where there is nothing to do but to wait, if that.
+    /// Nil if no action is needed.
     package var advice: String?
-    /// What may fail; nil where the sentence says so, and where not all is served.
+    /// Nil if the summary already includes it, or if some requests are not served.
     package var failureTolerance: String?
 }
 
-/// All that the health rests on, as one node knows it.
+/// The inputs of the health report, as one node sees them.
 package struct ClusterCondition: Hashable, Sendable {
     package struct Member: Hashable, Sendable {
         package var name: String
         package var zone = ""
         package var lifecycle = Lifecycle.up
         package var isLiving = true
-        /// It does not live for this node, and does for others.
+        /// This node cannot reach it, but others can.
         package var isCutOff = false
         package var isWitness = false
-        /// It keeps the cluster log, and its disk does.
+        /// It is a voter with a working disk.
         package var isVoter = true
         package var hasDiskFailed = false
-        /// It said that it would stop, and is waited for so long yet.
+        /// After an announced stop: for how much longer its return is awaited.
         package var expectedMilliseconds: UInt64?
-        /// It has said so.
+        /// It has announced a stop.
         package var isStopping = false
         /// How far its drain is, in words.
         package var drain: String?
@@ -82,26 +82,26 @@ package struct ClusterCondition: Hashable, Sendable {
     }
 
     package var members: [Member]
-    /// Which members have all of a slice, by their places in `members`, living ones only; each such set once.
+    /// The distinct sets of live in-sync replicas of all slices, as indices into `members`.
     package var placements: [Set<Int>] = []
     /// Votes of which a majority is needed.
     package var votes: Int
     /// Slices without a primary that lives, and for how long.
     package var withoutPrimary = 0
     package var unheldMilliseconds: UInt64 = 0
-    /// Slices on their way, or with fewer replicas than desired.
+    /// Slices that are rebalancing or under-replicated.
     package var unsettled = 0
     package var replicas = 1
     package var hasLease = true
-    /// This node has given up a client's request a moment ago.
+    /// This node has recently failed a client's request.
     package var failsRequests = false
-    /// A side of a split without a majority goes on.
+    /// The partition policy allows serving without a quorum.
     package var mayGoOnAlone = false
-    /// What the node waits for that is part of no cluster; nil where it is part of one.
+    /// What this node waits for before it can join a cluster; nil once it has joined.
     package var seeking: String?
     /// The cluster, or this node, has started a moment ago.
     package var isYoung = false
-    /// This node has handed everything off, its lease too.
+    /// This node has handed off its slices and released its lease.
     package var isEnding = false
     /// Why this node has no lease, if known.
     package var quorumTrouble: QuorumTrouble?
@@ -129,7 +129,7 @@ package struct ClusterCondition: Hashable, Sendable {
     var living: [Int] { members.indices.filter { members[$0].isLiving } }
     var absent: [Member] { members.filter { !$0.isLiving } }
 
-    /// Slices whose keys this node's clients ask for in vain.
+    /// The number of slices that are unavailable to this node's clients.
     package var unserved: Int { hasLease || isEnding ? withoutPrimary : Slice.count }
 
     /// Whether all is served, with all items, once these members are lost at the same time.
@@ -140,7 +140,7 @@ package struct ClusterCondition: Hashable, Sendable {
         return !placements.contains { $0.isSubset(of: lost) }
     }
 
-    /// So many members may be lost at the same time, whichever they are.
+    /// The failure tolerance: how many arbitrary members may fail at the same time.
     package var survivableLosses: Int {
         guard hasLease, withoutPrimary == 0 else { return 0 }
         let servers = living.count { !members[$0].isWitness } - 1
@@ -161,7 +161,7 @@ package struct ClusterCondition: Hashable, Sendable {
         }
         if let outage { return outage }
         let isTight = survivableLosses == 0
-        // A plan is no excuse for a loss beside it.
+        // A planned change must not hide an unplanned failure.
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
         if isTight { return atRisk }
         if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices are rebalancing or resyncing") }
@@ -169,7 +169,7 @@ package struct ClusterCondition: Hashable, Sendable {
         return ClusterHealth(level: .ok, sentence: sentence, reason: trouble, advice: recall)
     }
 
-    /// Who is away, and not by anybody's plan.
+    /// The members that are absent unexpectedly.
     private var missing: [Member] { absent.filter { $0.expectedMilliseconds == nil } }
 
     /// A sick member, unless a failure is more urgent. It may look cut off, which is then only a symptom.
@@ -186,10 +186,10 @@ package struct ClusterCondition: Hashable, Sendable {
         return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk on \(Self.list(broken)) has failed")
     }
 
-    /// Whose loss alone would cost items or service.
+    /// The members whose failure alone would lose items or interrupt service.
     private var critical: [Member] { living.filter { !survives(loss: [$0]) }.map { members[$0] } }
 
-    /// What may fail.
+    /// The failure tolerance as text.
     private var failureTolerance: String {
         let (losses, zones) = (survivableLosses, zones)
         if losses == 0 {
@@ -201,7 +201,7 @@ package struct ClusterCondition: Hashable, Sendable {
             ? "any 1 of \(zones.count) zones may fail" : "any \(losses) of \(living.count) nodes may fail"
     }
 
-    /// What is under way because somebody wants it.
+    /// Describes a planned change in progress.
     private var plan: String? {
         let there = members.filter(\.isLiving)
         if let member = there.first(where: { $0.lifecycle == .draining }) {
@@ -221,7 +221,7 @@ package struct ClusterCondition: Hashable, Sendable {
         return isYoung ? "the cluster is starting" : nil
     }
 
-    /// What to do about who is missing.
+    /// The recommended action for missing members.
     var recall: String? {
         if let sickness { return sickness.remedy }
         if missing.contains(where: \.isCutOff) {
@@ -283,7 +283,7 @@ package struct ClusterCondition: Hashable, Sendable {
         members.isEmpty ? nil : "\(list(members)) \(members.count == 1 ? "is" : "are") unreachable"
     }
 
-    /// `n1, n2 and n3`; of many, the first.
+    /// `n1, n2 and n3`. A long list is truncated.
     static func list(_ members: [Member], _ word: String = "and") -> String { list(names: members.map(\.name), word) }
 
     static func list(names: [String], _ word: String = "and") -> String {

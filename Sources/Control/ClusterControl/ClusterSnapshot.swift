@@ -33,7 +33,7 @@ package struct ClusterSnapshot: Sendable {
     package var underReplicated: Int
     package var unavailable: Int
     package var members: [MemberView]
-    /// Of all nodes, the newest last; and the last one of this node.
+    /// The drains of all nodes, newest last, and this node's latest.
     package var drains: [DrainTask]
     package var ownDrain: DrainTask?
     /// Nil until the node has had a log.
@@ -49,9 +49,9 @@ package struct ClusterSnapshot: Sendable {
     package var hasLease: Bool
     /// The names of the members that keep the cluster log; their ids where they have none.
     package var voters: [String]
-    /// Who leads them, as far as this node knows.
+    /// The Raft leader, as far as this node knows.
     package var logLeader: String?
-    /// So many entries of the log has this node applied.
+    /// The index of the last entry that this node has applied.
     package var logIndex: UInt64
     package var phase: MembershipPhase
     package var lifecycle: Lifecycle
@@ -63,7 +63,7 @@ package struct ClusterSnapshot: Sendable {
     package var outcomes: ControlPlane.Outcomes
     /// The pause of removals from the ring, while it is on.
     package var rebalancePause: RebalancePause.Engagement?
-    /// In how many milliseconds it ends by itself; nil where it is off, or stops nothing so far.
+    /// The time until the pause expires; nil if there is none, or it has not delayed a removal yet.
     package var rebalancePauseLeftMilliseconds: UInt64?
     package var membership: MembershipStatistics
     /// Addresses of others to which gossip goes over TCP, since UDP does not pass.

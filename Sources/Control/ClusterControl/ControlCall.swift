@@ -1,8 +1,8 @@
 package import CacheNode
 package import ClusterCore
 
-/// A call's moment, and where it puts what is to be done. The shell keeps one, sets `now` before each call, and carries out
-/// the rest after it.
+/// The time and the output buffers of a call to the control plane. The shell keeps one, sets `now` before each call,
+/// and carries out the output afterwards.
 package struct ControlCall: ~Copyable {
     /// Frames to other nodes.
     package var turn: Turn

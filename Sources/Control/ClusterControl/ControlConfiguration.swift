@@ -40,7 +40,7 @@ package struct ControlConfiguration: Sendable {
     package var replication = ReplicationConfiguration()
     /// What may change while the node runs.
     package var changeable = ChangeableSettings()
-    /// How long removals from the ring wait where many members go at once; 0: not at all.
+    /// The length of a rebalance pause; 0 disables it.
     package var rebalancePauseMilliseconds: UInt64 = 30_000
     /// How many workers, hence connections of the data lane to every member.
     package var workers = 1
@@ -48,13 +48,13 @@ package struct ControlConfiguration: Sendable {
     package var itemBytesMax = 0
     /// How often deadlines are looked at while nothing changes; otherwise see `ClusterPace`.
     package var quietTickMilliseconds: UInt64 = 60
-    /// A turn that comes so much too late was a pause of the process.
+    /// An event-loop iteration that is this late counts as a pause of the process.
     package var stallMilliseconds: UInt64 = 150
     /// The interval between the regular reports that a node sends to the others.
     package var reportMilliseconds: UInt64 = 200
     /// How long the members of a new cluster must stay the same before one of them begins its log.
     package var foundMilliseconds: UInt64 = 50
-    /// How long a side of a split without a majority waits before it goes on, where it may.
+    /// How long a node without a quorum waits before it forks the log, if the partition policy allows that.
     package var branchMilliseconds: UInt64 = 3000
     /// Settings of the cluster log.
     package var log = ClusterLogConfiguration()
@@ -62,7 +62,7 @@ package struct ControlConfiguration: Sendable {
     package var stopMilliseconds: UInt64 = 10_000
     /// How long clients have to finish what they sent before their connections are closed anyway.
     package var closeMilliseconds: UInt64 = 5000
-    /// How long a node that serves nothing any more still tells so to whoever asks, before it ends.
+    /// How long a node that has stopped serving keeps refusing members' requests before it exits.
     package var farewellMilliseconds: UInt64 = 200
     /// How many membership events are kept for operators; the oldest goes.
     package var membershipEventsMax = 256
@@ -70,9 +70,9 @@ package struct ControlConfiguration: Sendable {
     package var usesDatagrams = true
     /// How long a doctor check waits for answers.
     package var doctorCheckMilliseconds: UInt64 = 1000
-    /// How often it asks again who has not shown everything.
+    /// The interval at which a doctor check repeats its requests to members with incomplete results.
     package var doctorRoundMilliseconds: UInt64 = 200
-    /// Wall clocks that are further apart are worth a finding.
+    /// A doctor check reports wall clocks that differ by more than this.
     package var clockDistanceMaxMilliseconds: UInt64 = 1000
     /// How long a blank node listens for members of an existing cluster before it bootstraps a new one.
     package var listenMilliseconds: UInt64 = 1000

@@ -6,11 +6,11 @@ package import Raft
 /// What the shell has to do after a call.
 package enum ControlEffect {
     case datagram([UInt8], to: Endpoint)
-    /// Gossip over TCP: on the connection on which some came from there, or one of its own.
+    /// Send gossip over TCP, on the connection that delivered some from that endpoint, or on an outgoing one.
     case stream([UInt8], to: Endpoint)
     /// Look a name up, and answer with `resolved`.
     case resolve(HostAndPort)
-    /// Exchange membership over TCP with whoever is there.
+    /// Exchange membership over TCP with the node at that address.
     case pull(from: Endpoint)
     /// Workers read this from now on, and connections follow its peers.
     case publish(Topology)
@@ -33,7 +33,7 @@ package enum ControlEffect {
     case restartAsNewNode(NewIdentity)
     /// The node cannot go on; the text says why and what to do.
     case fail(String)
-    /// Take no more clients, and close connections between requests; `clientsClosed` says that it is done.
+    /// Stop accepting clients, close connections between requests, and then call `clientsClosed`.
     case closeClients
     /// Read no more requests, and say `clientsPaused` when none is in flight. With `closesStuck`, first close the connections
     /// that wait for their client to read.
@@ -49,14 +49,13 @@ package enum ControlEffect {
     case storeKeys(KeyRing)
     /// Encrypt with these cluster keys from now on.
     case useKeys(KeyRing)
-    /// Bring this to the disk of the cluster log, sync it, and answer with `logStored` and the number.
+    /// Write this to the cluster log's file, sync it, and call `logStored` with the number.
     case storeLog(LogWrite, number: Int)
-    /// Put this in the place of all that the disk of the cluster log holds, and answer with `logReplaced`.
+    /// Replace the whole cluster log on disk with this, and call `logReplaced`.
     case replaceLog(StoredLog)
-    /// This node's generation is over, and it serves nothing any more. Draw a higher generation, bring it to disk, and
-    /// answer with `begin`.
+    /// This node's generation has ended and no longer serves. Choose a higher generation, persist it, and call `begin`.
     case beginGeneration
-    /// A member wants to know this of the admin port: say `answer` with the same number.
+    /// A member has forwarded a read-only admin request. Call `answer` with the same id.
     case question(id: UInt64, target: String, from: PeerNumber)
 }
 

@@ -14,11 +14,11 @@ package enum ControlEvent: Sendable {
     case leaseGained
     case leaseLost
     case ringChanged(hash: UInt64, members: Int)
-    /// A replica at that member was late: writes go on without.
+    /// A replica on that member was late, so writes continue without it.
     case late(name: String)
-    /// This node had been fenced, and begins again with what it has.
+    /// This node was fenced, and rejoins with its items in a new generation.
     case lifeEnded
-    /// It goes on without the others, since no quorum answers.
+    /// It forks the log and continues, because no quorum answers.
     case separated
     /// It leaves its side of a split for the other.
     case rejoins
@@ -37,7 +37,7 @@ package enum ControlEvent: Sendable {
     case settingsDiffer(String)
     /// It is configured with cache-aside, which the cluster version does not allow yet.
     case cacheAsideAwaitsUpgrade
-    /// Its disk does not keep the cluster log any more.
+    /// Writing the cluster log to its disk has failed.
     case logFailed
     case drainStarted(slices: Int)
     case drainCancelled

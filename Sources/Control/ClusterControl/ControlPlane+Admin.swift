@@ -37,7 +37,7 @@ extension ControlPlane {
         }
     }
 
-    /// Asks another node, or this one, for something. The answer comes by `takeOrderResults`, under the returned number.
+    /// Submits a state-changing admin request to any node. `takeOrderResults` has the result under the returned id.
     package mutating func order(
         _ order: NodeOrder,
         node name: String,
@@ -55,8 +55,8 @@ extension ControlPlane {
         return id
     }
 
-    /// Asks another member's admin port for something. The answer comes by `takeAnswers`, under the returned number; nil there:
-    /// the member does not answer.
+    /// Sends a read-only admin request to another member. `takeAnswers` has the reply under the returned id, or nil if
+    /// the member does not respond.
     package mutating func ask(node name: String, _ target: String, _ call: inout ControlCall) -> UInt64? {
         guard let index = peers.member(called: name) else { return nil }
         let peer = PeerNumber(UInt32(index))
@@ -65,7 +65,7 @@ extension ControlPlane {
         return id
     }
 
-    /// Says what another member wanted to know.
+    /// Sends the reply to another member's read-only admin request.
     package func answer(_ id: UInt64, _ answer: PeerAnswer, to peer: PeerNumber, _ call: inout ControlCall) {
         guard Int(peer.value) < peers.count, peers[peer].isControlConnected else { return }
         call.turn.send(.answer(id: id, answer), to: peer)
@@ -74,14 +74,14 @@ extension ControlPlane {
     /// What others answered since the last call.
     package mutating func takeAnswers() -> [(id: UInt64, answer: PeerAnswer?)] { requests.takeAnswers() }
 
-    /// What came of orders since the last call.
+    /// The results of orders that have completed since the last call.
     package mutating func takeOrderResults() -> [(id: UInt64, outcome: OrderOutcome)] { requests.takeOrderResults() }
 
-    // MARK: - Who is gone for good
+    // MARK: - Permanent failures
 
-    /// The operator's word that a member which is down will not return: it is no member any more, counts towards no
-    /// majority, and what only it had is lost. All members hear of it. A process that still runs in that generation stops
-    /// when it hears of it; a new generation joins like a newcomer.
+    /// Removes a down member at an operator's request, and notifies all members. It no longer counts towards a
+    /// majority, and items that only it had are lost. A process still running in that generation stops when it finds
+    /// out; a new generation joins like a new node.
     package mutating func forget(node name: String, _ call: inout ControlCall) -> OrderOutcome {
         let outcome = outcomeOfForgetting(name, now: call.now)
         guard outcome == .accepted, let id = peers.member(called: name).map({ peers[$0].nodeGeneration.node }) else {
@@ -105,8 +105,8 @@ extension ControlPlane {
         return record.isLiving ? .refused(.forgetLiving(name: record.name, record.liveness)) : .accepted
     }
 
-    /// The operator's word that the seeds which are silent will not return: this node forms a cluster with those that
-    /// answer, if any. A second one, where a cluster lives that this node does not reach.
+    /// Force bootstrap: forms a cluster with the seeds that answer, if any. This causes a split brain if a cluster is
+    /// running that this node cannot reach.
     package mutating func form(_ call: inout ControlCall) -> OrderOutcome {
         let outcome = outcomeOfForming(now: call.now)
         guard outcome == .accepted else { return outcome }
@@ -141,7 +141,7 @@ extension ControlPlane {
         return .accepted
     }
 
-    /// The operator's word that who is gone may leave the ring: rebalance pauses are each node's own, so all are told.
+    /// Ends the rebalance pause for an operator. Each node pauses independently, so all are notified.
     package mutating func resumeRebalancing(_ call: inout ControlCall) -> RebalanceResumption {
         var release = RebalanceResumption(told: [membership.ownRecord.name])
         _ = carryOut(.resumeRebalancing, &call)

@@ -6,16 +6,16 @@ import Raft
 import SliceTable
 
 extension ControlPlane {
-    /// A cluster or a node that is younger than so many milliseconds may still be on its way.
+    /// A cluster or node that is younger than this may still be starting up.
     private static let youthMilliseconds: UInt64 = 10_000
     /// A node that has started and does not serve is reported as starting for this long, and as an outage after that.
     private static let startMilliseconds: UInt64 = 5000
     /// A member that is joining and has no slice this long after the last change of membership is stuck.
     private static let joinMilliseconds: UInt64 = 10_000
-    /// For so long a request that was given up counts: its client's next one would be given up by then.
+    /// How long a failed request affects the health. If the fault persists, the client's next one fails by then.
     private static let failureMilliseconds: UInt64 = 5000
 
-    /// What this node knows of how the cluster stands. Looks at all slices.
+    /// Collects this node's inputs for the health report. Scans all slices.
     ///
     /// - Parameter gaveUpAt: when a worker last gave up a client's request.
     package func condition(now: Now, gaveUpAt: Instant? = nil) -> ClusterCondition {
@@ -113,8 +113,8 @@ extension ControlPlane {
         return condition
     }
 
-    /// Whether a member is there for clients of this node. Gossip takes seconds to call one down, in which they wait already; its
-    /// connection and the cluster log tell sooner.
+    /// Whether a member is available to this node's clients. Gossip takes seconds to mark one down while clients
+    /// already wait; the connection state and the cluster log show it sooner.
     private func answers(_ index: Int, _ record: MemberRecord, hasLease: Bool) -> Bool {
         if index == PeerTable.ownIndex { return true }
         guard hasLease ? record.isLiving : record.liveness == .alive else { return false }

@@ -7,7 +7,7 @@ import PeerProtocol
 // What this node does for doctor checks: its own (`DoctorChecker`), and those of others.
 
 extension ControlPlane {
-    /// Begins a doctor check of all members. Where one runs already, that one's result is for both who ask.
+    /// Begins a doctor check of all members. If one is already running, both callers share its result.
     package mutating func runDoctorCheck(_ call: inout ControlCall) {
         guard requests.checker == nil else { return }
         let number = drawRandom()
@@ -18,7 +18,7 @@ extension ControlPlane {
     /// A finished doctor check, once.
     package mutating func takeDoctorCheck() -> DoctorCheck? { requests.takeDoctorCheck() }
 
-    /// Ends the doctor check where all is shown or its time is over; asks again otherwise.
+    /// Ends the doctor check if it is complete or has timed out; otherwise starts another round.
     mutating func advanceDoctorCheck(_ call: inout ControlCall) {
         guard let checker = requests.checker else { return }
         let sights = checker.members.map { member in
@@ -95,7 +95,7 @@ extension ControlPlane {
                 allSettings: configuration.changeable.all
             )
         )
-        // Back where it came from: this node's own connection to the other may be what does not work.
+        // Reply on the incoming connection, because this node's outgoing one may be broken.
         call.turn.send(to: link.map { .link($0) } ?? .peer(peer)) { reply.append(to: &$0) }
     }
 }

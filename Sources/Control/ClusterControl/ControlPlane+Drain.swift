@@ -55,7 +55,7 @@ extension ControlPlane {
         }
     }
 
-    /// A member is down or gone; so ends its drain, if it had one.
+    /// Ends the drain, if any, of a member that is down or gone.
     mutating func noteEndOfDrain(of index: Int, _ call: inout ControlCall) {
         guard let record = peers[index].record, peers[index].report.drain?.state == .running else { return }
         drains.lose(

@@ -40,7 +40,7 @@ extension ControlPlane {
         withMembership(&call) { $0.exchange(with: bytes, now: $1, effects: &$2) }
     }
 
-    /// A connection on which this node asks a member works, or works no longer.
+    /// An outgoing connection to a member has come up or gone down.
     package mutating func connection(
         to peer: PeerNumber,
         lane: Hello.Lane,
@@ -62,7 +62,7 @@ extension ControlPlane {
         case .exchange, .gossip, .gateway, .relay, .probe: return
         }
         let isReachable = peers.isReachable(index)
-        // Before streams end: what begins anew must not count on what is broken.
+        // Update the shards before the streams end, so that they do not reopen them on the broken connection.
         tellShards(of: index, &call)
         if wasReachable, !isReachable { interrupt(index, &call) }
         if wasReachable != isReachable, isReachable || isDirect, let id = peers[index].record?.id {
@@ -81,9 +81,9 @@ extension ControlPlane {
         }
     }
 
-    /// A connection on which the peer asks a thread of this node has ended, or begins.
+    /// An incoming connection from the peer to one of this node's threads has closed or opened.
     ///
-    /// Between the two the peer may have said that it follows a stream no more, and nobody heard.
+    /// In between, the peer's notice that it has left a stream may have been lost.
     package mutating func interruption(from peer: PeerNumber, _ call: inout ControlCall) {
         if let index = peers.index(ofOther: peer) { interrupt(index, &call) }
     }

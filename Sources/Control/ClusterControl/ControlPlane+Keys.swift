@@ -29,7 +29,7 @@ extension ControlPlane {
         return KeyRingView(keys: ring.ids, members: members)
     }
 
-    /// Carries out an operator's change, here at first.
+    /// Applies an operator's change on this node, from which it spreads to the others.
     package mutating func change(_ change: KeyRingChange, _ call: inout ControlCall) -> OrderOutcome {
         guard let view = keyRingView() else { return .refused(.noClusterKey) }
         do throws(AdminRefusal) {

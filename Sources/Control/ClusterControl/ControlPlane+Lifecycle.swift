@@ -148,7 +148,7 @@ extension ControlPlane {
         let hasAll = allSlices { plane, slice in
             guard plane.ring.owners(of: slice).contains(Self.own) else { return true }
             let row = plane.log.table[slice]
-            // One that nobody has is begun by somebody soon, or waits for its last replica.
+            // An unassigned slice starts empty soon. One that waits for its last replica does not delay the join.
             return row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil)
         }
         guard hasAll else { return }
@@ -156,9 +156,9 @@ extension ControlPlane {
         call.effects.append(.log(.up))
     }
 
-    /// A node takes clients, and calls itself ready, once all slices are served and have their replicas, and all voters are
-    /// there: what is acknowledged in a cluster's first second would else be lost with one node, or nobody could serve it.
-    /// Later on, a missing replica is no reason to turn clients away.
+    /// A node becomes ready once all slices are served and replicated and all voters are in place. Otherwise one
+    /// failure could lose the writes of a cluster's first second, or make them unavailable. Later, a missing replica is
+    /// no reason to refuse clients.
     ///
     /// The node that bootstrapped the cluster checks all slices. A node that joins checks only those that it serves,
     /// because others may be under-replicated for unrelated reasons. It does not wait for absent owners, and never for
@@ -179,7 +179,7 @@ extension ControlPlane {
         lifecycle.noteReplicasInSync()
     }
 
-    /// Whether those owners of a slice are in sync that are not away.
+    /// Whether all owners of a slice are in sync, except absent ones.
     private func hasReplicas(_ slice: Int) -> Bool {
         let inSync = log.table[slice].inSync
         return ring.owners(of: slice).allSatisfy { owner in
@@ -197,8 +197,8 @@ extension ControlPlane {
         return recovery.memory.members != nil || log.hasItsVoters
     }
 
-    /// Whether clients may come: to a settled member with a lease, which had its replicas, in a cluster whose slices
-    /// have primaries.
+    /// Whether clients may be accepted: this node is a settled member with a lease, its slices have been replicated
+    /// once, and the cluster's slices have primaries.
     private func mayOpen(now: Now) -> Bool {
         guard membership.isJoined, leaseUntil > now.instant,
             membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, lifecycle.hadReplicas

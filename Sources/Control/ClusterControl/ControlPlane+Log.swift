@@ -6,10 +6,10 @@ import PeerProtocol
 import Raft
 import SliceTable
 
-// The cluster log at this node: what it hears of the members, what it wants done, and what follows for the slices.
+// Drives the cluster log: passes it the members, carries out its effects, and propagates changes of slices.
 
 extension ControlPlane {
-    /// Calls the log, and does what it wants done.
+    /// Calls the log and carries out its effects.
     mutating func withLog(
         _ call: inout ControlCall,
         _ body: (inout ClusterLog, Instant, inout [ClusterLogEffect]) -> Void
@@ -49,8 +49,8 @@ extension ControlPlane {
         }
     }
 
-    /// Goes on without the voters, with the slices that have a replica here or with those who come along, once the
-    /// shards have answered.
+    /// Forks the log once the shards have reported their doubtful slices. The fork keeps the slices that have a replica
+    /// on this node or on the nodes that join it.
     func separate(_ call: inout ControlCall) { call.send(.ask(.doubtful, logNumber: localLog.number)) }
 
     mutating func receiveLog(_ bytes: [UInt8], stamp: [UInt8], from index: Int, _ call: inout ControlCall) {
@@ -102,7 +102,7 @@ extension ControlPlane {
         call.effects.append(.replaceLog(stored))
     }
 
-    /// What was to take the log's place is on disk.
+    /// The replacement log is on disk.
     package mutating func logReplaced(_ call: inout ControlCall) {
         localLog.noteStored()
         finishReplacement(&call)
@@ -125,14 +125,14 @@ extension ControlPlane {
 
     // MARK: - Generations
 
-    /// The others fenced this node. It begins again, and what it has is a base for a resync.
+    /// Handles the fencing of this node. It rejoins in a new generation, with its items as a base for resyncs.
     private mutating func endGeneration(_ call: inout ControlCall) {
         guard !lifecycle.isStopping else { return }
         count(.lifeEnded, &call)
         call.effects.append(.beginGeneration)
     }
 
-    /// This node serves nothing any more, by its own word: nobody has to wait for its lease.
+    /// Ends this node's generation after it has stopped serving, so that no node waits for its lease to expire.
     mutating func endOwnGeneration(_ call: inout ControlCall) {
         let nodeGeneration = peers.own.nodeGeneration
         withLog(&call) { log, now, effects in
@@ -154,7 +154,7 @@ extension ControlPlane {
         refreshMembers(&call)
     }
 
-    // MARK: - What follows
+    // MARK: - Changes of the table
 
     private mutating func followAll(_ call: inout ControlCall) {
         var news = TableNews()
@@ -163,7 +163,7 @@ extension ControlPlane {
         withholdLease(&call)
     }
 
-    /// Rows of the table are others now: the shards follow.
+    /// Passes changed rows of the table on to the shards.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
         hasten(call.now.instant, concernsMembers: news.concernsAll || news.concernsGenerations)
         followQuarantine(&call)
@@ -213,10 +213,10 @@ extension ControlPlane {
 
     package var isLogLeader: Bool { log.raft.isLeader }
 
-    /// Whether all vote who should.
+    /// Whether the current voters are the desired ones.
     package var hasAllVoters: Bool { log.hasItsVoters }
 
-    /// Tells the log who the members are, and who should have each slice. It may take the lease back at once.
+    /// Passes the members and the desired placement to the log, which may revoke the lease at once.
     mutating func refreshLogMembers(_ call: inout ControlCall) {
         guard membership.isJoined else { return }
         let now = call.now.instant

@@ -28,14 +28,14 @@ extension ControlPlane {
             guard !living.contains(PeerNumber(UInt32(index))) else { continue }
             retire(index, &call)
         }
-        // A later generation of a node ends the earlier ones, known by name only though they may be.
+        // A later generation retires the earlier ones, including those for which gossip has no record.
         for index in peers.others where !peers[index].isGone && peers[index].record == nil {
             let nodeGeneration = peers[index].nodeGeneration
             guard let record = membership.record(of: nodeGeneration.node), !record.isTombstone else { continue }
             if record.generation > nodeGeneration.generation { retire(index, &call) }
         }
         let upCount = membership.upCount
-        // Said of itself by a settled member only: it tells one that comes back, whose vote is missed, from a newcomer.
+        // Only a settled member sets it, which distinguishes a returning member, whose vote is missed, from a new one.
         if upCount >= 3, membership.ownRecord.lifecycle == .up, !membership.ownRecord.sawThree { setSawThree(&call) }
         peers.noteChange(now: call.now.instant)
         hasten(call.now.instant)
@@ -153,7 +153,7 @@ extension ControlPlane {
         call.send(.ring(topology))
     }
 
-    /// Looks whether so many are gone, or this node is so unwell, that nobody is taken out of the ring for now.
+    /// Pauses removals from the ring if many members have failed or local health is poor, or ends the pause.
     private mutating func advanceRebalancePause(_ call: inout ControlCall) {
         var found: [RebalancePause.Trouble] = []
         for (member, number) in zip(ring.members, ring.numbers) {

@@ -6,7 +6,7 @@ import PeerProtocol
 // The report that this node sends to its peers.
 
 extension ControlPlane {
-    /// Tells the others of this node, where there is anything new.
+    /// Sends this node's report to all peers if it has changed.
     mutating func tellNews(_ turn: inout Turn) {
         refreshReport()
         guard peers.takeReportChange() else { return }

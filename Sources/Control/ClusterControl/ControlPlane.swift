@@ -56,7 +56,7 @@ package struct ControlPlane: ~Copyable {
     private var ticking: Routine
     private var reporting: Routine
     private var nextSeekingNote: Instant
-    /// Time alone makes no other ring, and changes nothing that the log is told of the members.
+    /// True if the passage of time alone can change neither the ring nor the member list given to the log.
     private var areMembersSettled = false
     private var isStopped = false
 
@@ -70,7 +70,7 @@ package struct ControlPlane: ~Copyable {
         package var recoveries: UInt64 = 0
         package var forksDetected: UInt64 = 0
         package var ringChanges: UInt64 = 0
-        /// Changes of the ring's members that became one with a later change.
+        /// Changes of the ring's members that were coalesced with a later one.
         package var ringChangesCoalesced: UInt64 = 0
         package var leasesLost: UInt64 = 0
         package var stalls: UInt64 = 0
@@ -178,7 +178,7 @@ package struct ControlPlane: ~Copyable {
     /// Whether some member is reached by TCP only.
     package var isUDPBlocked: Bool { membership.streamedCount > 0 }
 
-    /// From now on these hold; also for who is away already.
+    /// Applies new settings, also to members that are already absent.
     package mutating func adopt(_ settings: ChangeableSettings) {
         configuration.changeable = settings
         commonDigests = CommonSettings.digests(of: settings)
@@ -271,16 +271,16 @@ package struct ControlPlane: ~Copyable {
     /// Clients may wait for each step of a stop, and few nodes stop at a time.
     private var tickMilliseconds: UInt64 { (lifecycle.isStopping ? ClusterPace() : log.pace).tickMilliseconds }
 
-    /// Whether nothing is on its way that waits for ticks.
+    /// Whether no operation is in progress that needs frequent ticks.
     private func isQuiet(_ now: Instant) -> Bool {
         !lifecycle.isStopping && lifecycle.hadReplicas && !drains.isRunning && !requests.isOrderWaiting
             && now.milliseconds(since: peers.changedAt) >= Self.quietAfterMilliseconds
     }
 
-    /// How long after a change of the members ticks are as short as they can be.
+    /// For how long ticks stay at the short interval after a change of the members.
     private static let quietAfterMilliseconds: UInt64 = 5000
 
-    /// Something has happened that ticks go on with.
+    /// Brings the next tick forward, to follow up on an event.
     mutating func hasten(_ now: Instant, concernsMembers: Bool = true) {
         if concernsMembers { areMembersSettled = false }
         ticking.hasten(to: now.advanced(byMilliseconds: tickMilliseconds))
@@ -308,7 +308,7 @@ package struct ControlPlane: ~Copyable {
         requests.expire(now: call.now.instant, peers: peers)
     }
 
-    /// Whether there is nobody whose absence has to last for something to follow, and the ring is what it is to be.
+    /// Whether all members are alive and the ring is settled, so that no timeout can change it.
     private var areAllWell: Bool {
         guard !lifecycle.isStopping, membership.isJoined, ring.isSettled, quarantinedNode == nil else { return false }
         return membership.members.allSatisfy { $0.liveness == .alive }
@@ -377,7 +377,7 @@ package struct ControlPlane: ~Copyable {
         // Keep the end of an expired lease, so that a later check still sees which replies it covered.
         if until <= call.now.instant { until = min(leaseUntil, call.now.instant) }
         guard until != leaseUntil else { return }
-        // A lease that ended and comes back is told apart from one that was prolonged.
+        // Distinguish a lease that is regained after a gap from one that is extended.
         let isValid = until > call.now.instant
         leaseUntil = until
         call.effects.append(.lease(until: until))
@@ -390,9 +390,9 @@ package struct ControlPlane: ~Copyable {
         }
     }
 
-    // MARK: - Membership's words
+    // MARK: - Membership effects
 
-    /// Calls the membership, and does what it wants done.
+    /// Calls the membership and carries out its effects.
     @discardableResult
     mutating func withMembership<Result>(
         _ call: inout ControlCall,

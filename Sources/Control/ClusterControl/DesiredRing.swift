@@ -25,7 +25,7 @@ struct DesiredRing: Sendable {
     /// The ring as the log reads it; nil if it has to be made anew.
     private var cachedDesiredOwners: DesiredOwners?
     var rebalancePause: RebalancePause
-    /// How often it was made anew.
+    /// How often the ring was rebuilt.
     private(set) var changes: UInt64 = 0
 
     init(rebalancePauseMilliseconds: UInt64, now: Instant) {
@@ -33,12 +33,12 @@ struct DesiredRing: Sendable {
         rebalancePause = RebalancePause(milliseconds: rebalancePauseMilliseconds)
     }
 
-    // MARK: What there is to know
+    // MARK: Queries
 
     var hash: UInt64 { ring.hash }
-    /// Whether it is what it was last asked to be.
+    /// Whether the ring reflects the latest member list.
     var isCurrent: Bool { pace.isSettled && orderedNumbers == nil }
-    /// Whether it is, and nothing holds removals up.
+    /// Whether the ring is current and the rebalance pause is idle.
     var isSettled: Bool { isCurrent && rebalancePause.isIdle }
     /// By id.
     var members: [RingMember] { ring.members }
@@ -46,7 +46,7 @@ struct DesiredRing: Sendable {
     var isMade: Bool { changes > 0 }
     /// How many owners a slice has.
     var ownerCount: Int { max(ring.ownerCount, 1) }
-    /// Changes of the members that became one with a later change.
+    /// Changes of the members that were coalesced with a later one.
     var coalesced: UInt64 { pace.coalesced }
 
     func owners(of slice: Int) -> ArraySlice<PeerNumber> { owners[(slice * ownerCount)..<((slice + 1) * ownerCount)] }
@@ -68,7 +68,7 @@ struct DesiredRing: Sendable {
     /// A member has a new generation under the same number.
     mutating func invalidateDesiredOwners() { cachedDesiredOwners = nil }
 
-    /// How many slices a member should be the primary of, and of how many it should have a replica, those included.
+    /// How many slices the ring assigns to a member as primary, and in total.
     func share(of number: PeerNumber) -> (primaries: Int, ownedSlices: Int) {
         guard let place = numbers.firstIndex(of: number) else { return (0, 0) }
         return (ring.preferredPrimaries(of: place), ring.ownedSlices(of: place))
@@ -81,7 +81,7 @@ struct DesiredRing: Sendable {
 
     // MARK: Changes
 
-    /// Follows the members, by id, if it is time.
+    /// Updates the ring for these members, sorted by id, if the rate limit allows.
     mutating func follow(_ members: [RingMember], _ numbers: [PeerNumber], replicas: Int, now: Instant) -> Change {
         guard orderedNumbers == nil else { return .none }
         if members == ring.members, replicas == ring.replicas || members.isEmpty {

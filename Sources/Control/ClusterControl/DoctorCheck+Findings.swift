@@ -4,7 +4,7 @@ import PeerProtocol
 
 // What a doctor check's results mean, and what to open or change.
 
-/// One thing that is not as it should be, in words for whoever can change it.
+/// A problem that a doctor check found, described for the operator.
 package struct DoctorFinding: Hashable, Sendable {
     /// What was looked at.
     package enum Check: String, Hashable, Sendable, CaseIterable {
@@ -29,21 +29,21 @@ package struct DoctorFinding: Hashable, Sendable {
     package var text: String
 }
 
-/// Whether something passes one way.
+/// The result of a connectivity check in one direction.
 package enum CheckedWay: String, Hashable, Sendable, CaseIterable {
     case passes
     case fails
-    /// It could not be seen, since the other end did not tell.
+    /// Unknown, because the other end did not report.
     case unknown
     /// Not used: gossip goes over TCP alone.
     case unused
 }
 
 extension CheckedMember {
-    /// TCP to the member. A connection that stands and brings no answer does not pass.
+    /// TCP to the member. An established connection without a reply counts as a failure.
     package var tcpOut: CheckedWay { isConnected && reply != nil && !isPathOutBroken ? .passes : .fails }
 
-    /// TCP from the member, by its word.
+    /// TCP from the member, as it reports.
     package var tcpBack: CheckedWay {
         if isPathBackBroken { return .fails }
         guard let reply, !isPathOutBroken else { return .unknown }
@@ -66,7 +66,7 @@ extension DoctorCheck {
         return member.reply == nil ? .unknown : .fails
     }
 
-    /// Whether the member's settings that should be equal are; nil where it has not told them.
+    /// Whether the member's common settings equal this node's; nil if it has not reported them.
     package func hasEqualSettings(_ member: CheckedMember) -> Bool? {
         guard member.reply != nil else { return nil }
         return differences(from: member).isEmpty
@@ -88,7 +88,7 @@ extension DoctorCheck {
         }
     }
 
-    /// Everything that is not as it should be: this node's own first, then by member.
+    /// All problems: this node's first, then by member.
     package var findings: [DoctorFinding] {
         var found: [DoctorFinding] = []
         noteSeeds(&found)

@@ -9,9 +9,9 @@ package import PeerProtocol
 //   request over TCP ────────────────▶ pings back by UDP, answers on the same connection:
 //   ◀──────────────────────────────── its clock, its settings, what it heard by UDP, whether its own TCP works
 //
-// Both go out again every round for those that have not shown everything, until all have or the time is over. Each way
-// of UDP is seen from the end where it arrives, so that a way that is closed is told from the one back. Nothing is
-// accused and nothing changes.
+// Each round repeats both for members with incomplete results, until all are complete or the check times out. Each UDP
+// direction is observed at its receiver, so a one-way block can be identified. A check causes no suspicion and changes
+// no state.
 
 /// What a doctor check has shown of one member.
 package struct CheckedMember: Hashable, Sendable {
@@ -32,7 +32,7 @@ package struct CheckedMember: Hashable, Sendable {
     var isPathOutBroken = false
     var isPathBackBroken = false
 
-    /// The answer over TCP that took the least time, in nanoseconds.
+    /// The shortest round trip over TCP, in nanoseconds.
     fileprivate var leastNanoseconds = UInt64.max
     var number = PeerNumber.none
 
@@ -63,7 +63,7 @@ package struct DoctorCheck: Hashable, Sendable {
     package var members: [CheckedMember] = []
     /// Its seeds, and what became of them.
     package var seeds: [MembershipSeeking.Contact] = []
-    /// Wall clocks that are further apart than so many milliseconds are worth a finding.
+    /// Wall clocks that differ by more than this many milliseconds are reported.
     package let clockDistanceMax: UInt64
     /// How long was waited for answers, in milliseconds.
     package var waitedMilliseconds: UInt64 = 0
@@ -84,7 +84,7 @@ package struct DoctorCheck: Hashable, Sendable {
 
 /// A doctor check that this node makes, while it waits for answers.
 struct DoctorChecker: Sendable {
-    /// What is seen of a member from here.
+    /// This node's own observations of a member.
     struct Sight: Sendable {
         var isConnected: Bool
         var isHeardByDatagram: Bool

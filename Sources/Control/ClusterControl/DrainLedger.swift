@@ -1,7 +1,7 @@
 import ClusterCore
 package import PeerProtocol
 
-/// A drain of a node. That node names it, and tells all others how it goes.
+/// A drain of a node. That node assigns the id, and reports the progress to all others.
 package struct DrainTask: Hashable, Sendable {
     /// The name of the node that is drained.
     package var node: String
@@ -9,9 +9,9 @@ package struct DrainTask: Hashable, Sendable {
     /// Slices that the node was engaged in when the drain began.
     package var total: Int
     package var left: Int
-    /// What the node had of those that have moved, whoever sent them.
+    /// The bytes that the node stored for the slices that have moved, whichever node sent them.
     package var movedBytes: UInt64 = 0
-    /// Why it does not go on, or has failed; empty where it does.
+    /// Why the drain is blocked or has failed; otherwise empty.
     package var blocked = ""
 
     /// Eight hexadecimal digits.
@@ -19,7 +19,7 @@ package struct DrainTask: Hashable, Sendable {
     package var state: DrainStamp.State { stamp.state }
     package var done: Int { max(0, total - left) }
 
-    /// At its pace so far; nil where it has none.
+    /// An estimate from the rate so far; nil if there is no rate.
     package var secondsLeft: Int? {
         guard state == .running, blocked.isEmpty, done > 0, stamp.milliseconds > 0 else { return nil }
         return Int(UInt64(stamp.milliseconds) * UInt64(left) / UInt64(done) / 1000) + 1
@@ -33,9 +33,9 @@ package struct DrainTask: Hashable, Sendable {
 
 /// The drains that this node knows: its own, and those that others tell of.
 struct DrainLedger: Sendable {
-    /// So many that have ended are kept, for whoever asks for their result; the oldest goes.
+    /// How many finished drains are kept for queries. The oldest is dropped first.
     static let finishedMax = 50
-    /// A drain in which no slice moves for so long says why.
+    /// A drain in which no slice moves for this long is reported as blocked.
     static let stuckMilliseconds: UInt64 = 10_000
 
     /// Newest last.
@@ -45,22 +45,22 @@ struct DrainLedger: Sendable {
     private var beganAt = Instant(nanoseconds: 0)
     /// When its `left` changed last.
     private var progressAt = Instant(nanoseconds: 0)
-    /// What the node had when it began.
+    /// The bytes that this node stored when its drain began.
     private var bytes: UInt64 = 0
     private var news: [DrainTask] = []
 
     var isRunning: Bool { own?.state == .running }
 
-    /// - Parameter bytes: what this node has.
+    /// - Parameter bytes: the bytes that this node stores.
     mutating func begin(_ task: DrainTask, bytes: UInt64, now: Instant) {
         own = task
         (beganAt, progressAt, self.bytes) = (now, now, bytes)
     }
 
-    /// So many slices are left.
+    /// Records how many slices are left.
     ///
     /// - Parameter unreachable: the names of members that this node does not reach.
-    /// - Returns: why the drain does not go on, once each time that it stops doing so.
+    /// - Returns: why the drain is blocked, once each time that it becomes blocked.
     mutating func note(left: Int, unreachable: [String], now: Instant) -> String? {
         guard var task = own else { return nil }
         let wasBlocked = !task.blocked.isEmpty
@@ -83,7 +83,7 @@ struct DrainLedger: Sendable {
         own?.stamp.state = state
     }
 
-    /// What another node tells of its drain.
+    /// Records the drain in another node's report.
     mutating func hear(_ report: NodeReport, from node: String) {
         guard let stamp = report.drain else { return }
         let task = DrainTask(
@@ -94,11 +94,11 @@ struct DrainLedger: Sendable {
             movedBytes: report.sentBytes,
             blocked: report.blocked
         )
-        // One that had ended before this node heard of it is no news, and may have been dropped for its age.
+        // Ignore an unknown drain that has already ended. It may have been dropped from the history.
         if task.state == .running || place(of: task) != nil { keep(task) }
     }
 
-    /// Another node will tell no more: it has left because it was done, or it was lost on the way.
+    /// Ends the drain of a node that sends no more reports, because it has finished and left, or has failed.
     mutating func lose(_ node: String, hasLeft: Bool) {
         guard var task = running(of: node) else { return }
         task.stamp.state = hasLeft ? .done : .failed
@@ -124,7 +124,7 @@ struct DrainLedger: Sendable {
             if all[place].state != task.state { news.append(task) }
             all[place] = task
         } else {
-            // A node has one at a time: the word of the earlier one's end was lost.
+            // A node has one drain at a time, so the report of the earlier one's end was lost.
             if var earlier = running(of: task.node) {
                 earlier.stamp.state = .cancelled
                 keep(earlier)

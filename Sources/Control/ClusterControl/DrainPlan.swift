@@ -4,12 +4,12 @@ import Membership
 import PeerProtocol
 import Raft
 
-/// What the drain of a member would do, and whether it may be.
+/// The predicted effect of draining a member, and whether that is allowed.
 package struct DrainPlan: Sendable {
     /// A member that has slices afterwards.
     package struct Taker: Hashable, Sendable {
         package var name: String
-        /// Of its memory and disk tier then; negative where it has to evict so much.
+        /// Free memory and disk tier after the drain; if negative, the bytes that it must evict.
         package var freeBytes: Int
         package var memoryBytes: Int
         /// The size of its disk tier; 0 without one.
@@ -28,7 +28,7 @@ package struct DrainPlan: Sendable {
     package var bytes = 0
     package var seconds: Int
     package var takers: [Taker] = []
-    /// How the cluster stands afterwards.
+    /// The cluster's health after the drain.
     package var after: ClusterHealth
 
     /// Makes a ring, which takes milliseconds: not for the control thread.
@@ -102,7 +102,7 @@ package struct DrainPlan: Sendable {
         return condition
     }
 
-    /// Why a member is not drained, and what to do; nil where nothing speaks against it.
+    /// Why a member must not be drained; nil if it may be.
     package static func refusal(
         of member: MemberView,
         among members: [MemberView],

@@ -3,16 +3,16 @@ package import Encryption
 
 // The key ring of the cluster, as this node has it.
 //
-// A change that an operator makes at one node goes to all: whoever hears of a ring that says more than its own merges
-// it, has it stored, and only then uses it and tells the others, so that nobody is counted as having a key that a crash
-// takes from it. Two nodes exchange rings whenever a connection between them begins.
+// An operator's change at one node spreads to all. A node that receives a ring with newer information merges and
+// persists it, and only then uses and announces it, so that a crash cannot lose a key that others count on. Two nodes
+// exchange rings whenever they connect.
 
 /// What an operator does to the key ring.
 package enum KeyRingChange: Hashable, Sendable {
     case install(ClusterKey)
-    /// `isForced`: also where living members lack the key, which then lose touch until they have it.
+    /// `isForced`: even if live members lack the key. They are cut off until they have it.
     case use(ClusterKeyID, isForced: Bool)
-    /// `isForced`: also where members have nothing else, which then do not find back.
+    /// `isForced`: even if members do not use the active key yet. Those without another key cannot rejoin.
     case remove(ClusterKeyID, isForced: Bool)
 }
 
@@ -43,7 +43,7 @@ struct KeyExchange: Sendable {
     private var storing: KeyRing?
     private var told: [PeerNumber: [ClusterKeyID]] = [:]
 
-    /// With what a change begins: it must not undo one that is being stored.
+    /// The base for the next change, which must not undo one that is being stored.
     private var newest: KeyRing? { storing ?? ring }
 
     mutating func begin(with ring: KeyRing) {
@@ -92,10 +92,10 @@ struct KeyExchange: Sendable {
 
     /// Takes a member's ring.
     ///
-    /// - Returns: the ring that is to be stored, where that one says more than this node's, and whether this node's says
-    ///   more than that one.
+    /// - Returns: the merged ring to store if `other` adds anything, and whether this node's ring has anything that
+    ///   `other` lacks.
     mutating func receive(_ other: KeyRing, from peer: PeerNumber) -> (toStore: KeyRing?, knowsMore: Bool) {
-        // Without a key there is nothing that keeps the frame from other eyes, and no member sends it.
+        // Without a key the frame would be unencrypted, so no member sends it.
         guard let ring, var merged = newest else { return (nil, false) }
         told[peer] = other.ids
         merged.merge(other)

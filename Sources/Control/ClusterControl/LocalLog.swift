@@ -19,7 +19,7 @@ struct LocalLog: ~Copyable {
 
     private let inPlace = InPlace()
     var log: ClusterLog
-    /// Counts the logs that this node has had; what an earlier one wanted stored is void.
+    /// Counts the logs that this node has had, so that writes of an earlier one can be ignored.
     private(set) var number = 0
     /// What is to take the place of the log, once it is on disk.
     private var replacement: Replacement?
@@ -72,7 +72,7 @@ struct LocalLog: ~Copyable {
 
     // MARK: - Proposals
 
-    /// Notes what a shard wants recorded for a slice. The shard may be behind the log.
+    /// Records a shard's proposal for a slice. The shard may be behind the log.
     mutating func note(_ proposal: ServingState.Proposal, of slice: Int, now: Instant) {
         guard log.table.slot(of: log.nodeGeneration) != nil, log.table[slice].revision <= proposal.knownIndex else {
             return

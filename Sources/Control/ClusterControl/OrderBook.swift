@@ -1,11 +1,10 @@
 import ClusterCore
 
-/// Orders that operators gave here for other nodes, until these have answered.
+/// State-changing admin requests that were forwarded to other nodes and await a reply.
 struct OrderBook: Sendable {
     /// How long an answer is waited for.
     static let patienceMilliseconds: UInt64 = 5000
 
-    /// What came of an order.
     typealias Result = (id: UInt64, outcome: OrderOutcome)
 
     private struct Open: Sendable {
@@ -25,20 +24,20 @@ struct OrderBook: Sendable {
         return last
     }
 
-    /// The order is on its way.
+    /// Records that the request was sent.
     mutating func send(_ id: UInt64, to peer: PeerNumber, now: Instant) {
         open[id] = Open(peer: peer, until: now.advanced(byMilliseconds: Self.patienceMilliseconds))
     }
 
-    /// What came of an order is known without another node's answer.
+    /// Records a result that needs no reply from another node.
     mutating func settle(_ id: UInt64, _ outcome: OrderOutcome) { results.append((id, outcome)) }
 
-    /// Another node has answered. Nobody waits for an answer that comes too late.
+    /// Records another node's reply. A reply after the timeout is ignored.
     mutating func receive(_ id: UInt64, _ outcome: OrderOutcome) {
         if open.removeValue(forKey: id) != nil { settle(id, outcome) }
     }
 
-    /// Gives up on answers that will not come: their time is over, or `isGone` says so of the node.
+    /// Fails the requests that have timed out or whose node is gone.
     mutating func expire(now: Instant, isGone: (PeerNumber) -> Bool, name: (PeerNumber) -> String) {
         for id in open.keys.sorted() {
             guard let order = open[id], order.until <= now || isGone(order.peer) else { continue }
@@ -47,7 +46,7 @@ struct OrderBook: Sendable {
         }
     }
 
-    /// What is known since the last call.
+    /// The results since the last call.
     mutating func takeResults() -> [Result] {
         if results.isEmpty { return [] }
         defer { results = [] }

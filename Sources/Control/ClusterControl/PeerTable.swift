@@ -8,25 +8,25 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// What is known of one generation of a member.
     struct Peer {
         var nodeGeneration: NodeGeneration
-        /// Nil once the member is gone or was never more than a name in another's table.
+        /// Nil if the member is gone, or gossip has not delivered its record.
         var record: MemberRecord?
         /// A later generation of the same node exists, or it left: this one serves nothing any more.
         var isGone = false
-        /// It said that it stops: it is given nothing any more.
+        /// It has announced a stop, and gets no more slices.
         var isStopping = false
         /// The newest cluster version that its program supports; nil until it has called.
         var supported: ClusterVersion?
         var isControlConnected = false
-        /// Since when it is not, where it has been.
+        /// When the control connection was lost; nil if it is up or never was.
         var disconnectedSince: Instant?
         /// Data lanes that work, one bit a worker.
         var dataLanes: UInt64 = 0
         var isReplicationConnected = false
         var report = NodeReport()
         var downSince: Instant?
-        /// When it was told last that a replica there is late.
+        /// When a late replica on this peer was last reported.
         var lateAt: Instant?
-        /// How often: once a second at most, and again for as long as it goes on.
+        /// The number of such reports. It rises at most once a second while replicas are late.
         var lateCount: UInt64 = 0
 
         var name: String { record?.name ?? hexadecimal(nodeGeneration.node.high) }

@@ -1,7 +1,7 @@
 import ClusterCore
 import PeerProtocol
 
-/// What somebody asked here of another node's admin port, until that has answered.
+/// Read-only admin requests that were forwarded to other nodes and await a reply.
 struct QuestionBook: Sendable {
     /// How long an answer is waited for.
     static let patienceMilliseconds: UInt64 = 1000
@@ -17,7 +17,7 @@ struct QuestionBook: Sendable {
 
     var nextDeadline: Instant { open.values.reduce(.distantFuture) { min($0, $1.until) } }
 
-    /// The number of a new question; to nobody where nobody can be asked.
+    /// Registers a request and returns its id. `peer` is nil if the member is unreachable.
     mutating func ask(_ peer: PeerNumber?, now: Instant) -> UInt64 {
         last += 1
         if let peer {
@@ -28,7 +28,7 @@ struct QuestionBook: Sendable {
         return last
     }
 
-    /// Nobody waits for an answer that comes too late, or from somebody else.
+    /// Records a reply, unless it comes after the timeout or from another peer.
     mutating func receive(_ id: UInt64, _ answer: PeerAnswer, from peer: PeerNumber) {
         guard open[id]?.peer == peer else { return }
         open[id] = nil
@@ -42,7 +42,7 @@ struct QuestionBook: Sendable {
         }
     }
 
-    /// What is known since the last call; nil where no answer came.
+    /// The results since the last call. `answer` is nil if no reply came.
     mutating func takeResults() -> [(id: UInt64, answer: PeerAnswer?)] {
         if results.isEmpty { return [] }
         defer { results = [] }
