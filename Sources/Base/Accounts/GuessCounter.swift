@@ -2,10 +2,10 @@ package import ClusterCore
 
 /// Counts wrong guesses, by where they come from and optionally by the user that they are for.
 package struct GuessCounter: Sendable {
-    /// How many wrong guesses may come from one place within `milliseconds`, by default.
+    /// The default limit of wrong guesses from one source within `milliseconds`.
     package static let guessesMax = 10
     package static let milliseconds: UInt64 = 60_000
-    /// Of how many places guesses are remembered; beyond it the oldest are forgotten.
+    /// How many sources are tracked. Beyond it, the oldest are dropped.
     package static let placesMax = 4096
 
     /// The source of a guess: a remote address, or this host.
@@ -34,7 +34,7 @@ package struct GuessCounter: Sendable {
 
         init(place: Guesser, user: String) {
             self.place = place
-            // Longer names are nobody's.
+            // No user has a longer name.
             self.user = Array(user.utf8.prefix(Users.nameBytesMax + 1))
         }
     }

@@ -4,7 +4,7 @@ import DequeModule
 
 /// A client's attempt to log in.
 package struct LoginAttempt: Sendable {
-    /// Of whoever asked.
+    /// The caller's id for the attempt.
     package var id: UInt64
     /// Where the client is; nil on this host.
     package var address: IPAddress?
@@ -19,12 +19,11 @@ package struct LoginAttempt: Sendable {
     }
 }
 
-/// Decides which passwords are looked at, and when.
+/// Schedules and rate-limits password checks.
 ///
-/// To compare one costs some 80 ms of a processor, which is the point of such hashes, and which any stranger can ask for. So
-/// one is compared at a time, and addresses have their turns. What was right is known again without comparing: PHP logs in for
-/// every page. After too many wrong passwords for one user, an address is refused for that user for a while; after many more,
-/// for all users.
+/// A check deliberately costs about 80 ms of CPU, and any client can request one. So checks run one at a time,
+/// round-robin by address. Correct passwords are cached, because PHP logs in for every page. After too many wrong
+/// passwords for one user, an address is refused for that user for a while; after many more, for all users.
 ///
 ///     submit ─┬─ known ──────────────▶ accepted          next ─▶ compared by a thread ─▶ finish ─▶ accepted, refused
 ///             ├─ guessed too often ──▶ refused
@@ -41,7 +40,7 @@ package struct LoginDesk: Sendable {
         case waits
     }
 
-    /// What is compared now: a password with all that the user has.
+    /// A check of one password against all credentials of its user.
     package struct Comparison: Sendable {
         package var password: [UInt8]
         package var candidates: [Credential]
@@ -49,7 +48,7 @@ package struct LoginDesk: Sendable {
         fileprivate var place: GuessCounter.Guesser
         fileprivate var name: String
 
-        /// Compares; takes some 80 ms for each candidate, and as long for a user that there is not.
+        /// Takes about 80 ms for each candidate, and as long for an unknown user.
         package func run() -> Credential? {
             if candidates.isEmpty { _ = LoginDesk.nobody.matches(password) }
             return candidates.first { $0.password?.matches(password) ?? false }
@@ -67,7 +66,7 @@ package struct LoginDesk: Sendable {
         var digest: [UInt8]
     }
 
-    /// Of no password.
+    /// A dummy hash that makes the check of an unknown user take the usual time.
     private static let nobody: PasswordHash = {
         guard let hash = PasswordHash(of: [0], salt: [UInt8](repeating: 0, count: PasswordHash.saltBytes)) else {
             preconditionFailure("no memory for the hash of a password")
@@ -77,17 +76,17 @@ package struct LoginDesk: Sendable {
 
     private let secret: [UInt8]
     private var users: Users
-    /// Passwords that were right, by keyed hashes; one a line of the file at most.
+    /// Verified passwords, by keyed hash; at most one for each line of the users file.
     private var known: [[UInt8]: Credential] = [:]
     private var userGuesses = GuessCounter()
     private var addressGuesses = GuessCounter(limit: addressGuessesMax)
     private var waiting: [GuessCounter.Guesser: Deque<Waiting>] = [:]
-    /// Whose turn is next.
+    /// The round-robin queue of sources with waiting attempts.
     private var turns: Deque<GuessCounter.Guesser> = []
     private var waitingCount = 0
     private var isComparing = false
 
-    /// - Parameter secret: 32 bytes that nobody else has.
+    /// - Parameter secret: 32 secret bytes, the key for the hashes of cached passwords.
     package init(_ users: Users, secret: [UInt8]) {
         self.users = users
         self.secret = secret
@@ -150,7 +149,7 @@ package struct LoginDesk: Sendable {
         }.map { Ending(attempt: $0, credential: nil) }
     }
 
-    /// Takes those out that wait no longer.
+    /// Removes and returns the waiting attempts that match.
     private mutating func take(_ isMeant: (GuessCounter.Guesser, Waiting) -> Bool) -> [LoginAttempt] {
         var taken: [LoginAttempt] = []
         for place in turns {

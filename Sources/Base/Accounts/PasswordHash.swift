@@ -13,7 +13,7 @@ package struct PasswordHash: Hashable, Sendable {
 
     package let text: String
 
-    /// Nil for what is no such hash, or one that takes too long to compare with.
+    /// Nil if the text is not such a hash, or its cost exceeds the limits.
     package init?(text: String) {
         precondition(sodium_init() >= 0, "libsodium does not start")
         let words = text.split(separator: "$", omittingEmptySubsequences: false)
@@ -22,7 +22,7 @@ package struct PasswordHash: Hashable, Sendable {
         }
         let costs = words[3].split(separator: ",").map { $0.split(separator: "=").last.flatMap { Int($0) } ?? .max }
         guard costs.count == 3, costs[0] <= Self.memoryKibibytesMax, costs[1] <= Self.passesMax,
-            // 1: of other costs than these; -1: none at all.
+            // It returns 1 for a valid hash with other cost parameters, and -1 for an invalid one.
             crypto_pwhash_str_needs_rehash(text, UInt64(Self.passes), Self.memoryKibibytes * 1024) >= 0
         else { return nil }
         self.text = text
@@ -30,7 +30,7 @@ package struct PasswordHash: Hashable, Sendable {
 
     /// Hashes a password; nil where the memory for it is not there.
     ///
-    /// - Parameter salt: `saltBytes` that nobody can foresee.
+    /// - Parameter salt: `saltBytes` cryptographically random bytes.
     package init?(of password: [UInt8], salt: [UInt8]) {
         precondition(sodium_init() >= 0, "libsodium does not start")
         precondition(salt.count == Self.saltBytes, "a salt of \(salt.count) bytes")
@@ -51,7 +51,7 @@ package struct PasswordHash: Hashable, Sendable {
             "$argon2id$v=19$m=\(Self.memoryKibibytes),t=\(Self.passes),p=1$\(Self.base64(salt))$\(Self.base64(hash))"
     }
 
-    /// Whether it is that password's. Takes some 80 ms.
+    /// Verifies a password. Takes about 80 ms.
     package func matches(_ password: [UInt8]) -> Bool {
         let characters = password.map { CChar(bitPattern: $0) }
         return crypto_pwhash_str_verify(text, characters, UInt64(characters.count)) == 0

@@ -16,7 +16,7 @@ package enum Role: String, CaseIterable, Comparable, Hashable, Sendable {
     }
 }
 
-/// What is kept of somebody's token: a line of the tokens file.
+/// A token's name, role and hash: a line of the tokens file.
 package struct TokenHolder: Hashable, Sendable, CustomStringConvertible {
     package let name: String
     package let role: Role
@@ -51,7 +51,7 @@ package struct Tokens: Hashable, Sendable {
 
     package let holders: [TokenHolder]
 
-    /// Reads a file. Empty lines, and those that begin with `#`, say nothing.
+    /// Parses a file. Empty lines and comments are skipped.
     package init(_ text: String) throws(UsersError) {
         var holders: [TokenHolder] = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
@@ -73,7 +73,7 @@ package struct Tokens: Hashable, Sendable {
         self.holders = holders
     }
 
-    /// Whose token it is. All are compared, each in constant time, so that no answer tells how near a guess was.
+    /// Looks up a token. All entries are compared in constant time, so timing does not reveal how close a guess was.
     package func holder(of token: String) -> TokenHolder? {
         let digest = Self.digest(token)
         var found: TokenHolder?
@@ -81,14 +81,14 @@ package struct Tokens: Hashable, Sendable {
         return found
     }
 
-    /// The same for files that say the same, in whatever order.
+    /// Equal for files with the same entries, in any order.
     package var fileDigest: UInt64 {
         holders.reduce(0) { $0 ^ KeyHash.mix(KeyHash.hash(Array($1.description.utf8))) }
     }
 
-    /// A token as people copy it.
+    /// The text form of a token.
     ///
-    /// - Parameter random: `bytes` that nobody can foresee.
+    /// - Parameter random: `bytes` cryptographically random bytes.
     package static func text(of random: [UInt8]) -> String {
         precondition(random.count == bytes, "a token of \(random.count) bytes")
         return "henge_" + PasswordHash.base64(random)

@@ -50,7 +50,7 @@ extension Rights: CustomStringConvertible {
 /// Somebody who uses the cache.
 package struct User: Hashable, Sendable {
     package var name: String
-    /// Whose keys it sees; nil: those of everybody who has no tenant.
+    /// The user's key namespace; nil for the one that all users without a tenant share.
     package var tenant: String?
     package var rights: Rights
 
@@ -61,10 +61,10 @@ package struct User: Hashable, Sendable {
     }
 }
 
-/// A user and what shows that it is one: a line of the users file.
+/// A user and its password hash: a line of the users file.
 package struct Credential: Hashable, Sendable {
     package var user: User
-    /// Nil where no password does: the user shows a certificate, or is `Users.defaultName`.
+    /// Nil if the user authenticates with a certificate, or is `Users.defaultName`.
     package var password: PasswordHash?
 
     package init(user: User, password: PasswordHash?) {
@@ -89,7 +89,7 @@ package struct UsersError: Error, Hashable, CustomStringConvertible {
     package var description: String { line.map { "line \($0): \(reason)" } ?? reason }
 }
 
-/// What a users file says.
+/// A parsed users file.
 package struct Users: Hashable, Sendable {
     /// The user of clients that have not logged in, if the file defines it.
     package static let defaultName = "default"
@@ -97,7 +97,7 @@ package struct Users: Hashable, Sendable {
     package static let nameBytesMax = 64
     /// The most credentials.
     package static let credentialsMax = 10_000
-    /// The most tenants: each worker counts for each.
+    /// The most tenants. Every worker keeps counters for each.
     package static let tenantsMax = 256
 
     package let credentials: [Credential]
@@ -105,7 +105,7 @@ package struct Users: Hashable, Sendable {
     /// By number; see `StoredKey`.
     package let tenants: [UInt32: String]
 
-    /// Reads a file. Empty lines, and those that begin with `#`, say nothing.
+    /// Parses a file. Empty lines and comments are skipped.
     package init(_ text: String) throws(UsersError) {
         var credentials: [Credential] = []
         var places: [String: [Int]] = [:]
@@ -160,7 +160,7 @@ package struct Users: Hashable, Sendable {
         return Credential(user: user, password: hash)
     }
 
-    /// What a message shows of a word, which may be a password in the wrong place.
+    /// Shortens a field for an error message, because it may be a misplaced password.
     private static func shortened(_ word: some StringProtocol) -> String {
         word.count <= 20 ? String(word) : word.prefix(12) + "…"
     }
@@ -183,7 +183,7 @@ package struct Users: Hashable, Sendable {
     /// The user of that name.
     package subscript(_ name: String) -> User? { places[name]?.first.map { credentials[$0].user } }
 
-    /// What passwords of a user are compared with.
+    /// The user's credentials that have a password.
     package func passwords(of name: String) -> [Credential] {
         (places[name] ?? []).map { credentials[$0] }.filter { $0.password != nil }
     }
@@ -201,7 +201,7 @@ package struct Users: Hashable, Sendable {
         }
     }
 
-    /// The same for files that say the same, in whatever order.
+    /// Equal for files with the same entries, in any order.
     package var digest: UInt64 {
         credentials.reduce(0) { $0 ^ KeyHash.mix(KeyHash.hash(Array($1.description.utf8))) }
     }

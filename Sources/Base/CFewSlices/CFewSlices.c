@@ -2,6 +2,6 @@
 
 #include <stdint.h>
 
-// Takes the place of the weak one in CSlices.
+// Overrides the weak symbol in CSlices.
 extern const uint64_t cslices_bits;
 const uint64_t cslices_bits = 10;

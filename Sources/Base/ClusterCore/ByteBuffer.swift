@@ -11,7 +11,7 @@ public struct ByteBuffer: ~Copyable {
     @inlinable
     public var count: Int { used }
 
-    /// Where a buffer without room points; nothing is read or written there.
+    /// The base address of a buffer without capacity. It is never dereferenced.
     @inlinable
     static var nowhere: UnsafeMutableRawPointer {
         // The address is not 0.
@@ -49,18 +49,18 @@ public struct ByteBuffer: ~Copyable {
     @inlinable
     public func array() -> [UInt8] { Array(bytes) }
 
-    /// Forgets the bytes and keeps the room.
+    /// Empties the buffer and keeps its capacity.
     @inlinable
     public mutating func removeAll() { used = 0 }
 
-    /// Forgets the bytes and gives back room beyond `limit` bytes.
+    /// Empties the buffer and frees capacity beyond `limit` bytes.
     @inlinable
     public mutating func removeAll(shrinkingTo limit: Int) {
         used = 0
         if capacity > limit { reallocate(limit) }
     }
 
-    /// Keeps the bytes and gives back room beyond them and beyond `limit` bytes.
+    /// Frees unused capacity beyond `limit` bytes.
     public mutating func shrink(to limit: Int) {
         if capacity > max(limit, count) { reallocate(max(limit, count)) }
     }

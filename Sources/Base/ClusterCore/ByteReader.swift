@@ -1,6 +1,6 @@
 /// Reads what another node wrote: every length is checked before it is used, and what does not fit is an error.
 ///
-/// Inlinable, since a generic function of another module that is not looks up its types at every call.
+/// Inlinable, because an unspecialized generic function in another module looks up type metadata on every call.
 public struct ByteReader {
     public let bytes: UnsafeRawBufferPointer
     /// Where the next read starts.
@@ -37,11 +37,11 @@ public struct ByteReader {
         return UnsafeRawBufferPointer(rebasing: bytes[position..<(position &+ count)])
     }
 
-    /// Text with a length of one byte before it; not UTF-8 is an error.
+    /// Reads text with a one-byte length prefix. Throws if it is not UTF-8.
     public mutating func shortText() throws(MalformedBytes) -> String {
         let count = Int(try integer(UInt8.self))
         let slice = try bytes(count)
-        // ASCII is UTF-8; most names are that, and the general check takes longer than all else in a record.
+        // A fast path for ASCII, which most names are. UTF-8 validation would take longer than the rest of a record.
         if slice.allSatisfy({ $0 < 128 }) { return String(decoding: slice, as: UTF8.self) }
         guard let text = String(validating: slice, as: UTF8.self) else { throw MalformedBytes() }
         return text

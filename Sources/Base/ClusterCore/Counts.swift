@@ -1,8 +1,8 @@
-/// Counts that several places keep and that are read as sums: a value of `UInt64` and `Int`, and nothing else.
+/// A set of counters whose instances are summed. It must contain only `UInt64` and `Int` fields.
 package protocol Counts: BitwiseCopyable, Sendable {}
 
 extension Counts {
-    /// Adds another place's counts, each to its own.
+    /// Adds `other` field by field.
     package mutating func add(_ other: Self) {
         withUnsafeMutableBytes(of: &self) { sums in
             withUnsafeBytes(of: other) { counts in

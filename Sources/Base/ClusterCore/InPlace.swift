@@ -1,4 +1,4 @@
-/// A member that has the value around it stay where it is.
+/// A field that makes the compiler pass the enclosing struct by address.
 ///
 /// The compiler treats a struct of known layout as a bundle of registers, however large, `~Copyable` or not: to call a method
 /// that does not mutate it, it may copy all of it to the stack first. That was three copies of a shard for each key of a

@@ -1,4 +1,4 @@
-/// A node from one start to its end. It lasts or it is over, for all that the node has.
+/// One generation of a node, from its start until it stops or is fenced. It ends for all the node's slices at once.
 public struct NodeGeneration: Hashable, Comparable, Sendable {
     public var node: NodeID
     /// Rises with each start or fencing of the node; above 0.
@@ -32,7 +32,7 @@ extension ByteReader {
         return NodeID(high: high, low: try integer())
     }
 
-    /// The next generation must be a number too.
+    /// Rejects `UInt64.max`, so that the next generation cannot overflow.
     public mutating func generation() throws(MalformedBytes) -> UInt64 {
         let generation: UInt64 = try integer()
         guard generation < .max else { throw MalformedBytes() }

@@ -1,8 +1,8 @@
 /// What a client demands of an operation beyond its verb: the conditions and side effects of memcached's meta commands,
 /// some of which the binary protocol has too.
 ///
-/// Flat, and empty for classic requests. It travels to the primary as the client gave it, so that the primary's clock
-/// alone turns an expiry into a moment. All of it is inlined: a constant of another module is a call for each request.
+/// Flat, and empty for classic requests. It is forwarded unchanged, so that only the primary's clock converts an expiry
+/// to an absolute time. Everything is inlined, since a constant in another module costs a call per request.
 public struct OperationParameters: Sendable, Hashable {
     /// Which of the parameters there are.
     public struct Options: OptionSet, Sendable, Hashable {
@@ -30,14 +30,14 @@ public struct OperationParameters: Sendable, Hashable {
         @inlinable public static var empties: Options { Options(rawValue: 1 << 6) }
         /// The key came encoded in base64, and is shown so (meta `b`).
         @inlinable public static var encodesKey: Options { Options(rawValue: 1 << 7) }
-        /// A read leaves no trace (meta `u`).
+        /// A read does not count as an access (meta `u`).
         @inlinable public static var leavesNoTrace: Options { Options(rawValue: 1 << 8) }
         /// The answer has no value: a read from another node brings none along (mg without `v`, touch).
         @inlinable public static var omitsValue: Options { Options(rawValue: 1 << 9) }
-        /// `R` looks at the expiry that `T` has just set, since it came behind it.
+        /// `R` uses the expiry that `T` has just set, because it followed `T` in the request.
         @inlinable public static var recachesLast: Options { Options(rawValue: 1 << 10) }
 
-        /// What lets a meta get change the item, besides a win that a stale one gives.
+        /// The options with which a meta get can change the item. Winning a stale item changes it too.
         @inlinable public static var changes: Options { [.creates, .touches, .recaches] }
         /// What a read may ask for that is answered from the item alone.
         @inlinable public static var plainRead: Options { [.omitsValue, .leavesNoTrace, .encodesKey] }
@@ -45,12 +45,12 @@ public struct OperationParameters: Sendable, Hashable {
     }
 
     public var options: Options
-    /// How long an item must have to live for nobody to be made the winner: as `creationExptime`.
+    /// A reader becomes the winner if the item expires before this. The format is that of `creationExptime`.
     public var recacheExptime: Int32 = 0
     /// As the protocol gives an expiry: 0 never, up to 30 days from now, else a date; negative is past.
     public var creationExptime: Int64 = 0
     public var newUnique: UInt64 = 0
-    /// What a counter starts with that `creates` creates.
+    /// The initial value of a counter that a miss creates.
     public var initial: UInt64 = 0
 
     @inlinable
@@ -68,9 +68,9 @@ public struct MetaFlags: OptionSet, Sendable, Hashable {
         self.rawValue = rawValue
     }
 
-    /// Invalidated, and served until somebody has made it anew.
+    /// Invalidated, but still served until a client recomputes it.
     @inlinable public static var stale: MetaFlags { MetaFlags(rawValue: 1 << 0) }
-    /// A reader was told that it is the one to make the value anew.
+    /// A reader has won the right to recompute the value.
     @inlinable public static var won: MetaFlags { MetaFlags(rawValue: 1 << 1) }
     /// The key came encoded in base64.
     @inlinable public static var encodedKey: MetaFlags { MetaFlags(rawValue: 1 << 2) }
@@ -88,17 +88,17 @@ public struct ItemFacts: Sendable, Hashable {
     public var expiry: UInt32 = 0
     /// Since the last access before this request.
     public var idleSeconds: UInt32 = 0
-    /// How long the value is, also where it does not come along.
+    /// The value's length, even if the value is omitted.
     public var valueBytes: UInt32 = 0
     /// As they were before this request.
     public var metaFlags: MetaFlags
     /// Whether the item was read before, since it was stored.
     public var isFetched = false
-    /// Whether this reader is the one to make the value anew.
+    /// Whether this reader has won the right to recompute the value.
     public var isWinner = false
     /// Whether this request created the item.
     public var isCreated = false
-    /// Whether the client has the value already, by the CAS unique that it named: none is answered.
+    /// Whether the client's CAS unique shows that it already has the value, which is then omitted.
     public var isKnown = false
 
     @inlinable

@@ -7,23 +7,23 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var fenceDelayMilliseconds = ClusterSettings.defaultFenceDelayMilliseconds
     /// How long a node may serve after it sent a ping that a quorum answered. Longer: takeovers wait longer.
     package var leaseMilliseconds: UInt64 = 700
-    /// How long an answer, or the beginning of a primary, waits for a replica before it is to go on without.
+    /// How long a reply or a takeover waits for a replica before the primary proposes to drop it.
     package var writeDeadlineMilliseconds: UInt64 = 100
     /// How long a write waits for a replica that keeps sending other data. It must leave time for the removal before
     /// the request times out.
     package var progressDeadlineMilliseconds: UInt64 = 2000
     package var reads = ReadPlace.primary
-    /// How long a replica may answer reads after it asked its primary for that. Longer: who goes on without a lost
-    /// replica waits longer.
+    /// How long a read permit lasts, counted from its request. A longer one delays a primary that has to continue
+    /// without a lost replica.
     package var readMilliseconds: UInt64 = 250
-    /// How much later the primary takes that time for over: clocks differ.
+    /// How much longer the primary considers a permit valid, to allow for clock drift.
     package var readMarginMilliseconds: UInt64 = 50
-    /// How often a replica asks while clients read there. Longer: a value that was just written is asked of the primary
-    /// for longer.
+    /// The interval at which a replica renews its permit while clients read there. With a longer one, reads of a newly
+    /// written value go to the primary for longer.
     package var readRequestMilliseconds: UInt64 = 50
-    /// How long a node that was late for one slice is waited for no longer than a moment, and given no slices.
+    /// For how long a node that was late for one slice gets only the short deadline, and no new slices.
     package var lateMilliseconds: UInt64 = 200
-    /// That moment: how long an answer waits for a replica at a node that was late just before.
+    /// The short deadline: how long a reply waits for a replica on a node that was recently late.
     package var lateDeadlineMilliseconds: UInt64 = 10
     /// How long an offer waits for an answer before it is made again.
     package var offerMilliseconds: UInt64 = 1000
@@ -50,8 +50,8 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var buffers = BufferLimits()
     /// Writes of one shard that wait for replicas; beyond it requests are answered `busy`.
     package var pendingWritesMax = 65_536
-    /// Writes of one shard that are known again where other nodes ask for them twice. With more in ten seconds, the fate of
-    /// the older ones cannot be told.
+    /// Forwarded writes that one shard remembers to detect retries. With more than this in ten seconds, the outcome of
+    /// the older ones is unknown.
     package var requestsKnownMax = 8192
     /// Hashes in one part of an inventory. At cluster version 1 there is one part, and a longer slice is sent whole.
     package var inventoryMax = 4096

@@ -1,9 +1,9 @@
-/// Keys as nodes know them: what a client says, and whose it is.
+/// The internal form of a key: the client's key with a tenant prefix.
 ///
-/// Several teams use one cluster, and none may reach another's items by whatever it says. So a tenant's keys have a prefix
-/// everywhere between the client's protocol and the store, in hashes, records and frames: a line feed and the tenant's
-/// number. Keys of clients without a tenant stand there as they are. Only in the binary protocol and in base64 may a key
-/// begin with a line feed; such a key gets the prefix of nobody, so that none can be spelled like a tenant's.
+/// No client may reach another tenant's items, whatever key it sends. So a tenant's keys have a prefix in all hashes,
+/// records and frames: a line feed and the tenant's number. Keys without a tenant are stored unchanged. Only
+/// binary-protocol and base64 keys can begin with a line feed; those get the prefix of tenant 0, so that they cannot
+/// imitate a tenant's key.
 public enum StoredKey {
     /// The first byte of a prefix.
     @inlinable public static var mark: UInt8 { 0x0a }
@@ -12,7 +12,7 @@ public enum StoredKey {
     /// The longest key with its prefix, in bytes.
     @inlinable public static var bytesMax: Int { 255 }
 
-    /// Whether a client's key stands for itself.
+    /// Whether a client's key is stored without a prefix.
     @inlinable
     public static func isPlain(_ key: UnsafeRawBufferPointer, tenant: UInt32) -> Bool {
         tenant == 0 && (key.isEmpty || key[0] != mark)
@@ -35,13 +35,13 @@ public enum StoredKey {
         [mark] + withUnsafeBytes(of: tenant.littleEndian) { Array($0) }
     }
 
-    /// The key as the client says it.
+    /// The key without its prefix, as the client sent it.
     @inlinable @inline(__always)
     public static func shown(_ key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         hasPrefix(key) ? UnsafeRawBufferPointer(rebasing: key[prefixBytes...]) : key
     }
 
-    /// Whose the key is; 0 is nobody's.
+    /// The key's tenant; 0 if it has none.
     @inlinable
     public static func tenant(of key: UnsafeRawBufferPointer) -> UInt32 {
         hasPrefix(key) ? UInt32(littleEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt32.self)) : 0

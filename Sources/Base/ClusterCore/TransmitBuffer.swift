@@ -3,8 +3,8 @@
 /// The bytes that were sent stay where they are until all are out, or until they are most of a large buffer: a slow
 /// reader costs an offset, not a copy of everything at each write.
 public struct TransmitBuffer: ~Copyable {
-    /// Room that an empty buffer keeps, in bytes, unless it is taken away. More is memory for each connection; less is
-    /// an allocation for each large reply.
+    /// The capacity that an empty buffer keeps unless it is reclaimed, in bytes. More costs memory for each connection;
+    /// less costs an allocation for each large reply.
     public static let idleBytesMax = 64 * 1024
 
     /// Where to append. Its first bytes may have been sent already; whoever truncates goes no lower than `sentBytes`.
@@ -44,7 +44,7 @@ public struct TransmitBuffer: ~Copyable {
         buffer.removeAll(shrinkingTo: Self.idleBytesMax)
     }
 
-    /// Counts bytes that the kernel has taken. What was sent last leaves the buffer empty with all its room.
+    /// Marks bytes as sent. Once all are sent, the buffer is empty and keeps its capacity.
     ///
     /// - Parameter compacts: false if the owner bounds the size itself, so that bytes need never move.
     public mutating func consume(_ count: Int, compacts: Bool = true) {
@@ -61,7 +61,7 @@ public struct TransmitBuffer: ~Copyable {
     }
 }
 
-/// Buffers that connections borrow while they have something to say, so that an idle connection has none.
+/// Buffers that connections borrow while they have output, so that an idle connection has none.
 ///
 /// The one that came back last is lent first: its bytes are still in the processor's cache.
 public struct BufferPool: ~Copyable {
@@ -90,7 +90,7 @@ public struct BufferPool: ~Copyable {
         idle.deallocate()
     }
 
-    /// Gives a buffer that has no room one with room.
+    /// Replaces a buffer without capacity with one from the pool.
     public mutating func equip(_ buffer: inout ByteBuffer) {
         guard buffer.capacityBytes == 0 else { return }
         if count == 0 {
@@ -102,7 +102,7 @@ public struct BufferPool: ~Copyable {
         idleBytes -= buffer.capacityBytes
     }
 
-    /// Takes the room of an empty buffer back.
+    /// Returns an empty buffer's storage to the pool.
     public mutating func reclaim(_ buffer: inout ByteBuffer) {
         precondition(buffer.isEmpty, "\(buffer.count) bytes would be lost")
         let room = buffer.capacityBytes
@@ -118,7 +118,7 @@ public struct BufferPool: ~Copyable {
     }
 }
 
-/// Puts a value in the place of another and returns that one.
+/// Replaces a buffer and returns the old one.
 private func exchange(_ place: inout ByteBuffer, with replacement: consuming ByteBuffer) -> ByteBuffer {
     var result = replacement
     swap(&place, &result)

@@ -3,7 +3,7 @@ import Glibc
 
 /// A context of Linux AIO for the reads of one file, whose completions wake an event loop.
 ///
-/// Its end waits for the reads in flight, and then for 30 to 60 ms more. So do `execve` and the exit of its process.
+/// Destroying it waits for the reads in flight, and then 30 to 60 ms more. So do `execve` and process exit.
 package final class AIOContext: Sendable {
     private let handle: UInt
     private let file: BlockFile

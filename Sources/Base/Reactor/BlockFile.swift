@@ -15,7 +15,7 @@ package final class BlockFile: Sendable {
     let readAlignment: Int
     private let direct: Atomic<Bool>
 
-    /// Takes the descriptor, and closes it at its end.
+    /// Takes ownership of the descriptor, and closes it in `deinit`.
     package init(_ descriptor: Int32, path: String, wantsDirect: Bool = true) {
         (self.descriptor, self.path) = (descriptor, path)
         let isDirect = clinux_set_direct(descriptor, wantsDirect ? 1 : 0) == 0 && wantsDirect

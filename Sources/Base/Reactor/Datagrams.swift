@@ -14,7 +14,7 @@ private struct DatagramMemory: ~Copyable {
     let vectors: UnsafeMutablePointer<clinux_bytes>
     let addresses: UnsafeMutablePointer<sockaddr_in6>
     let bytes: UnsafeMutableRawPointer
-    /// What the kernel says about each datagram beside its bytes; none where nobody asks.
+    /// Ancillary data for each datagram; nil if none was requested.
     let notes: UnsafeMutableRawPointer?
 
     init(count: Int, bytesMax: Int, hasNotes: Bool) {
@@ -51,11 +51,11 @@ private struct DatagramMemory: ~Copyable {
 package final class DatagramReceiver {
     /// What one batch brought.
     package enum Batch: Hashable, Sendable {
-        /// That many, at least one; `datagram(at:)` shows them. As many as the receiver holds: there may be more.
+        /// At least one datagram; see `datagram(at:)`. If the batch is full, more may be waiting.
         case datagrams(Int)
         /// Nothing for now.
         case wouldBlock
-        /// The socket reports an error, by its number; it works on.
+        /// The socket reported this error number, and remains usable.
         case failed(Int32)
     }
 
@@ -76,7 +76,7 @@ package final class DatagramReceiver {
         memory = DatagramMemory(count: datagramsMax, bytesMax: bytesMax, hasNotes: true)
     }
 
-    /// Takes the datagrams that wait, with one system call, over those of the last batch.
+    /// Receives the waiting datagrams with one system call, overwriting the previous batch.
     package func receive(from descriptor: Int32) -> Batch {
         for index in 0..<memory.count {
             memory.headers[index].header.address_length = socklen_t(SocketAddress.bytesMax)
@@ -85,7 +85,7 @@ package final class DatagramReceiver {
         }
         received = 0
         while true {
-            // Before the call: what arrives during it is young, and not yet there.
+            // Read the clock first, so that a datagram that this call misses arrives after that instant.
             let instant = SystemClock.monotonic()
             let count = clinux_receive_datagrams(descriptor, memory.headers, UInt32(memory.count))
             if count >= 0 {
@@ -130,8 +130,8 @@ package final class DatagramReceiver {
 
     /// How long a datagram waited by the wall clock, in nanoseconds, 0 where its arrival is not known (0).
     ///
-    /// The wall clock may have been set meanwhile: an age below zero is none, and none exceeds `mostNanoseconds`, the time
-    /// since the socket was empty by a clock that nobody sets.
+    /// The wall clock may have been stepped, so the age is clamped between 0 and `mostNanoseconds`, the monotonic time
+    /// since the socket was last empty.
     package static func age(arrivedAt: UInt64, readAt: UInt64, mostNanoseconds: UInt64) -> UInt64 {
         guard arrivedAt > 0, readAt > arrivedAt else { return 0 }
         return min(readAt - arrivedAt, mostNanoseconds)

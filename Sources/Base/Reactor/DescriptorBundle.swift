@@ -102,7 +102,7 @@ package struct DescriptorBundle: Sendable {
         throw error
     }
 
-    /// Empties the bundle and closes it. Other primaries of the socket find nothing in it afterwards.
+    /// Empties the bundle and closes it. Other processes that have the socket find nothing in it afterwards.
     package func discard() {
         var byte: UInt8 = 0
         while recv(socket, &byte, 1, Int32(MSG_DONTWAIT)) > 0 {}

@@ -1,7 +1,7 @@
 // The bits are epoll's, as literals so that they inline into other modules; CLinux.c asserts them.
 
-/// What a handler wants to hear of. Nothing at all is allowed and pauses a descriptor, but hangups and errors are
-/// told regardless, at every turn: whoever gets one removes the registration.
+/// The events that a handler subscribes to. An empty set pauses a descriptor, but hangups and errors are still reported
+/// in every iteration, so a handler that gets one must remove its registration.
 @frozen
 public struct Interest: OptionSet, Sendable {
     public let rawValue: UInt32
@@ -20,7 +20,7 @@ public struct Interest: OptionSet, Sendable {
     /// The peer sends nothing more.
     @inlinable
     public static var peerClosed: Interest { Interest(rawValue: 0x2000) }
-    /// Tell once of what is new, instead of again and again of what is. The handler remembers what it left undone.
+    /// Edge-triggered: each change is reported once, so the handler must remember unfinished work.
     @inlinable
     public static var edges: Interest { Interest(rawValue: 1 << 31) }
 }

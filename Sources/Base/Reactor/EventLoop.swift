@@ -185,7 +185,7 @@ public final class EventLoop {
         return registration
     }
 
-    /// Changes what the handler hears of; free where nothing changes. The registration must not have been removed.
+    /// Changes the subscribed events; free if they are the same. The registration must not have been removed.
     public func change(_ registration: Registration, interest: Interest) {
         let index = registration.slot
         precondition(isCurrent(registration), "changed a registration that was removed")
@@ -204,7 +204,7 @@ public final class EventLoop {
         let descriptor = slots[index].descriptor
         let result = clinux_epoll_remove(epoll, descriptor)
         precondition(result == 0, "descriptor \(descriptor) was closed before it was removed (errno \(errno))")
-        // The handler's end may call back into the loop, so it goes when the slot is in order again.
+        // The handler's `deinit` may call into the loop, so it is released only once the slot is consistent.
         let handler = slots[index].handler.take()?.takeRetainedValue()
         slots[index].generation &+= 1
         slots[index].nextFree = firstFree
@@ -231,7 +231,7 @@ public final class EventLoop {
 
     /// Waits for events until the deadline and reads the clocks; the number of events.
     private func wait(until deadline: Instant) -> Int {
-        // A waker that was called since the last turn began leaves a note instead of a write: no sleep then.
+        // A wake-up during this iteration set a flag instead of writing to the eventfd, so the loop must not sleep.
         var timeout = milliseconds(until: deadline)
         if timeout != 0, !waker.prepareToSleep() { timeout = 0 }
         let count = clinux_epoll_wait(epoll, events, Int32(Self.eventsPerTurnMax), timeout)

@@ -7,14 +7,14 @@ package struct LocalListener: Sendable {
 
     package let descriptor: Int32
     package let path: String
-    /// What the file is, as the kernel tells files apart.
+    /// The device and inode identify the socket file.
     private let device: dev_t
     private let number: ino_t
 
     /// Opens a listener. A socket file that nobody listens on any more is replaced; one in use is an error, and so is any other
     /// file.
     ///
-    /// - Parameter mode: who may connect, as permissions of a file: whoever may write to it.
+    /// - Parameter mode: the file's permissions. Connecting needs write permission.
     package init(path: String, mode: UInt32, backlog: Int32 = Socket.backlogDefault) throws(SystemError) {
         let operation = SystemError.Operation.listenLocally(path)
         try Self.check(path: path)
@@ -25,10 +25,10 @@ package struct LocalListener: Sendable {
         }
         let descriptor = try Self.socket(operation)
         do throws(SystemError) {
-            // The file gets these permissions, but for those that the process never gives.
+            // The file is created with these permissions, minus the umask.
             guard fchmod(descriptor, mode) == 0 else { throw .last(operation) }
             guard Self.withAddress(path, { bind(descriptor, $0, $1) }) == 0 else { throw .last(operation) }
-            // Nobody is taken before `listen`.
+            // No client can connect before `listen`.
             guard chmod(path, mode) == 0, lstat(path, &status) == 0, listen(descriptor, backlog) == 0 else {
                 let error = SystemError.last(operation)
                 unlink(path)
@@ -78,19 +78,19 @@ package struct LocalListener: Sendable {
         number = status.st_ino
     }
 
-    /// Closes the listener and removes its file, unless that is another's by now.
+    /// Closes the listener and removes its file, unless that has been replaced.
     package func close() {
         Socket.close(descriptor)
         removeFile()
     }
 
-    /// What is left to do for whoever has closed the descriptor.
+    /// Removes the socket file, for a caller that has closed the descriptor itself.
     package func removeFile() {
         var status = stat()
         if lstat(path, &status) == 0, status.st_dev == device, status.st_ino == number { unlink(path) }
     }
 
-    /// Connects to a listener at a path; at once, or not at all.
+    /// Connects to a listener at a path, without waiting.
     package static func connect(to path: String) throws(SystemError) -> Int32 {
         let operation = SystemError.Operation.other("connect to \(path)")
         let descriptor = try socket(operation)
@@ -106,7 +106,7 @@ package struct LocalListener: Sendable {
         let descriptor = try socket(operation)
         defer { Socket.close(descriptor) }
         if withAddress(path, { Glibc.connect(descriptor, $0, $1) }) == 0 { return true }
-        // A queue that is full is somebody's.
+        // A full backlog means that a process is listening.
         return errno != ECONNREFUSED && errno != ENOENT
     }
 

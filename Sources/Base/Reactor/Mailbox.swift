@@ -20,7 +20,7 @@ public enum Posting: Hashable, Sendable {
 /// `@unchecked Sendable`: `pending` is touched only between `lock` and `unlock`, everything else is constant, and
 /// messages are Sendable.
 public final class Mailbox<Message: Sendable>: @unchecked Sendable {
-    /// How many messages may wait. More is memory; fewer is refusals while the reader is busy.
+    /// How many messages may wait. A higher limit costs memory; a lower one causes refusals while the reader is busy.
     public let messagesMax: Int
     @usableFromInline let lock = Lock()
     @usableFromInline var pending: [Message] = []
@@ -41,7 +41,7 @@ public final class Mailbox<Message: Sendable>: @unchecked Sendable {
         return count == 0 ? .first : .queued
     }
 
-    /// Whether nothing waits: cheaper than to take nothing.
+    /// Cheaper than draining an empty mailbox.
     @inlinable
     public var isEmpty: Bool {
         lock.lock()

@@ -10,7 +10,7 @@ package enum ProcessSignal: Hashable, Sendable, CaseIterable {
     case interrupt
     /// SIGHUP: read the settings again.
     case hangUp
-    /// SIGUSR1: hand off at the next stop, whatever the settings say. For who restarts nodes that drain by default.
+    /// SIGUSR1: hand off at the next stop, regardless of the settings. For restarts of nodes that drain by default.
     case user1
     /// SIGUSR2: restart without closing client connections.
     case user2

@@ -36,9 +36,9 @@ package enum Socket {
         }
     }
 
-    /// What a listener had.
+    /// The result of `accept`.
     package enum Accepted {
-        /// A connection, non-blocking; without an address where it comes from this host by a path.
+        /// A non-blocking connection. `peer` is nil for a unix socket.
         case connection(Int32, peer: Endpoint?)
         /// No connection waits.
         case wouldBlock
@@ -47,7 +47,7 @@ package enum Socket {
         case exhausted(SystemError)
     }
 
-    /// Accepts one connection. Throws what only a fault of ours explains: a descriptor that is no listener.
+    /// Accepts one connection. Throws only for a programming error, such as a descriptor that is not a listener.
     package static func accept(from listener: Int32) throws(SystemError) -> Accepted {
         var storage = sockaddr_in6()
         while true {
@@ -71,8 +71,8 @@ package enum Socket {
 
     /// Starts to connect. The descriptor becomes writable when the attempt has ended; `connectResult` tells how.
     ///
-    /// `milliseconds`: how long the other side may be silent, before the attempt ends or the connection does
-    /// (`setUserTimeout`); without, the kernel's minutes.
+    /// `milliseconds` limits how long the peer may be unresponsive, during the attempt and afterwards
+    /// (`setUserTimeout`). Nil keeps the kernel's default of several minutes.
     package static func connect(to endpoint: Endpoint, within milliseconds: Int32? = nil) throws(SystemError) -> Int32 {
         let operation = SystemError.Operation.connect(endpoint)
         return try open(SOCK_STREAM, for: endpoint, operation) { descriptor throws(SystemError) in
@@ -116,8 +116,8 @@ package enum Socket {
         try set(descriptor, Int32(IPPROTO_TCP), TCP_KEEPCNT, probesMax, operation)
     }
 
-    /// Ends a connection, or an attempt, when what was sent has not been acknowledged for so long. Else the kernel tries
-    /// again at growing pauses, and after a network cut the other side is not reached for as long again as the cut lasted.
+    /// Fails a connection or attempt whose data stays unacknowledged for this long. Otherwise the kernel's exponential
+    /// backoff can delay recovery from a partition by as long as the partition lasted.
     package static func setUserTimeout(_ descriptor: Int32, milliseconds: Int32) throws(SystemError) {
         try set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, milliseconds, .other("set TCP_USER_TIMEOUT"))
     }

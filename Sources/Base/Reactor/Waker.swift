@@ -35,7 +35,7 @@ public final class Waker: Sendable {
         Glibc.close(descriptor)
     }
 
-    /// Has the loop take a turn soon. To be called after whatever the loop is to see.
+    /// Makes the loop run an iteration soon. Call it after publishing whatever the loop must see.
     public func wake() {
         if state.exchange(State.notified, ordering: .acquiringAndReleasing) == State.asleep {
             _ = clinux_eventfd_add_one(descriptor)

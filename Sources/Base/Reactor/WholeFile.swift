@@ -4,7 +4,7 @@ import Glibc
 package enum WholeFile {
     /// The content of a file; nil where there is none.
     ///
-    /// - Parameter bytesMax: of a longer one, one byte more than that is returned.
+    /// - Parameter bytesMax: for a longer file, the first `bytesMax + 1` bytes are returned.
     package static func read(_ path: String, bytesMax: Int = .max - 1) throws(SystemError) -> [UInt8]? {
         let operation = SystemError.Operation.other("read \(path)")
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
@@ -26,7 +26,7 @@ package enum WholeFile {
         return bytes
     }
 
-    /// Puts `bytes` in the place of a file. After a loss of power either the old content is there or the new one, whole.
+    /// Replaces a file atomically. After a power loss it has either the complete old or the complete new content.
     ///
     /// - Parameter mode: the permissions of a new file. One that was there keeps its own and its group, and under root its owner.
     package static func replace(_ path: String, with bytes: [UInt8], mode: UInt32) throws(SystemError) {
@@ -81,7 +81,7 @@ package enum WholeFile {
         var end = path.startIndex
         repeat {
             end = path[end...].dropFirst().firstIndex(of: "/") ?? path.endIndex
-            // Others' are beside it: only the last one is this caller's own.
+            // Parent directories may be shared, so only the last component gets `mode`.
             let part = String(path[..<end])
             let operation = SystemError.Operation.other("create the directory \(part)")
             if mkdir(part, end == path.endIndex ? mode : 0o755) == 0 {

@@ -4,17 +4,17 @@ package import Reactor
 
 /// A connection that speaks TLS: what is read and written is decrypted and encrypted on the way.
 ///
-/// One thread's at a time, as its socket.
+/// Like its socket, it must be used by one thread at a time.
 package final class TLSConnection {
     /// Bytes that are encrypted before they are sent, at most; a long answer goes in parts.
     private static let encryptedBytesMax = 256 * 1024
     /// The longest text of a record, in bytes (RFC 8446, 5.1).
     private static let recordBytesMax = 16 * 1024
-    /// What to read at once where what is decrypted must fit `roomBytes`: beside it, a record may be complete that came
-    /// in part before, and there must be room for another.
+    /// The most to read at once if the plaintext must fit `roomBytes`. It allows for a partial record from an earlier
+    /// read, and for one more record.
     package static func readBytesMax(roomBytes: Int) -> Int { roomBytes - 2 * recordBytesMax }
 
-    /// What OpenSSL reads and writes in the place of a socket; in memory of its own, since OpenSSL calls back.
+    /// The buffers that OpenSSL uses instead of a socket. They are allocated separately, because OpenSSL calls back.
     private struct Wire: ~Copyable {
         var input = UnsafeRawBufferPointer(start: nil, count: 0)
         var output = TransmitBuffer(capacity: 0)
@@ -22,7 +22,7 @@ package final class TLSConnection {
 
     private let connection: OpaquePointer
     private let wire: UnsafeMutablePointer<Wire>
-    /// It outlives the connection, as what OpenSSL has of it does.
+    /// Retained so that it outlives the connection, like OpenSSL's own context.
     private let context: TLSContext
     /// The handshake is done.
     package private(set) var isEstablished = false
@@ -31,7 +31,7 @@ package final class TLSConnection {
 
     /// Nil where there is no memory.
     ///
-    /// - Parameter host: for the side that connects: the name or address that the other's certificate must have; nil: any.
+    /// - Parameter host: for a client, the name or address that the server's certificate must have; nil for any.
     package init?(_ context: TLSContext, to host: String? = nil) {
         guard let method = Self.method, let bio = BIO_new(method) else { return nil }
         guard let connection = SSL_new(context.context) else {
@@ -46,7 +46,7 @@ package final class TLSConnection {
         BIO_set_init(bio, 1)
         SSL_set_bio(connection, bio, bio)
         if let host, X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(connection), host) != 1 {
-            // No address, so a name; without it the connection must not be used.
+            // Not an IP address, so verify it as a host name. If that cannot be set, the connection is unusable.
             guard SSL_set1_host(connection, host) == 1 else { return nil }
             copenssl_set_server_name(connection, host)
         }
@@ -63,7 +63,7 @@ package final class TLSConnection {
         wire.deallocate()
     }
 
-    /// Whether something waits to be sent that is encrypted already: parts of a handshake among it.
+    /// Whether encrypted bytes, including handshake messages, wait to be sent.
     package var hasOutput: Bool { !wire.pointee.output.isEmpty }
 
     /// The common name of the certificate that the client has shown, and that was found valid; nil where there is none.
@@ -78,18 +78,18 @@ package final class TLSConnection {
             Int32(text.count)
         )
         guard count > 0, Int(count) < text.count - 1 else { return nil }
-        // A name with a NUL in it is another one than it seems.
+        // A name with an embedded NUL could pass for another name.
         let bytes = text[..<Int(count)].map { UInt8(bitPattern: $0) }
         return bytes.contains(0) ? nil : String(validating: bytes, as: UTF8.self)
     }
 
-    /// Begins as the side that connects.
+    /// Starts the handshake as the client.
     package func greet() { advance { SSL_do_handshake($0) } }
 
     /// Reads at most `max` bytes with one system call, by way of `room`, and decrypts what is complete into `plain`.
     ///
-    /// `wouldBlock` is also where something came that holds no text: there may be output then. `failed` with code 0 is a
-    /// connection that does not speak TLS, or whose certificate is refused; it may have output too, which says why.
+    /// Also returns `wouldBlock` if the input had no application data; there may then be output to send. `failed` with
+    /// code 0 means that the peer does not speak TLS or its certificate was refused; the output may hold an alert.
     package func receive(
         _ descriptor: Int32,
         through room: inout ByteBuffer,
@@ -108,7 +108,7 @@ package final class TLSConnection {
         return open(into: &plain)
     }
 
-    /// Decrypts what has come, to its end.
+    /// Decrypts all complete records that have been received.
     private func open(into plain: inout ByteBuffer) -> Received {
         let before = plain.count
         ERR_clear_error()
@@ -119,7 +119,7 @@ package final class TLSConnection {
                 let error = SSL_get_error(connection, count)
                 noteEstablished()
                 if error == SSL_ERROR_WANT_READ { break }
-                // What came before the end is still answered; the next read says the end again.
+                // Deliver the data from before the close or error first. The next read reports that again.
                 if plain.count > before { return .bytes(plain.count - before) }
                 return error == SSL_ERROR_ZERO_RETURN ? .closed : .failed(0)
             }
@@ -155,15 +155,15 @@ package final class TLSConnection {
         }
     }
 
-    /// Says goodbye, as far as the kernel takes it at once; without that a client takes the end for an attack.
+    /// Sends close_notify if that does not block. Without it, a client takes the close for a truncation attack.
     package func close(_ descriptor: Int32) {
         if isEstablished { advance { SSL_shutdown($0) } }
         _ = Socket.send(descriptor, from: &wire.pointee.output)
     }
 
-    // MARK: - For who has another kind of socket
+    // MARK: - For callers that do their own I/O
 
-    /// Decrypts what has come. Nil: the other side has said goodbye.
+    /// Decrypts received bytes; nil if the peer has sent close_notify.
     package func decrypt(_ bytes: [UInt8]) throws(TLSError) -> [UInt8]? {
         var plain = ByteBuffer(capacity: bytes.count)
         let received = bytes.withUnsafeBytes { bytes in
@@ -185,7 +185,7 @@ package final class TLSConnection {
         return SSL_write(connection, bytes, Int32(bytes.count)) == Int32(bytes.count)
     }
 
-    /// Says goodbye.
+    /// Queues close_notify.
     package func end() { if isEstablished { advance { SSL_shutdown($0) } } }
 
     /// Takes what is to be sent.
@@ -200,13 +200,13 @@ package final class TLSConnection {
         ERR_clear_error()
     }
 
-    // MARK: - In the place of a socket
+    // MARK: - The custom BIO
 
     private static func wire(of bio: OpaquePointer?) -> UnsafeMutablePointer<Wire>? {
         BIO_get_data(bio)?.assumingMemoryBound(to: Wire.self)
     }
 
-    /// Made once, and there for as long as the process.
+    /// Created once, and never freed.
     nonisolated(unsafe) private static let method: OpaquePointer? = {
         guard let method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "session") else { return nil }
         BIO_meth_set_read(method) { bio, target, count in

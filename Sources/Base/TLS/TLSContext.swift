@@ -3,8 +3,8 @@ private import Glibc
 
 // TLS for clients, by OpenSSL.
 //
-// OpenSSL would like to have the socket. Here the event loop has it, and reads and writes once a turn, so what OpenSSL gets is
-// bytes: `TLSConnection` stands between a socket and a session as `EncryptedConnection` does between nodes.
+// The event loop owns the socket, and reads and writes once per iteration, so OpenSSL only sees byte buffers.
+// `TLSConnection` sits between a socket and a session, as `EncryptedConnection` does between nodes.
 
 /// Why a certificate or a key cannot be used.
 package struct TLSError: Error, Hashable, CustomStringConvertible {
@@ -14,12 +14,12 @@ package struct TLSError: Error, Hashable, CustomStringConvertible {
         self.description = description
     }
 
-    /// The first thing that OpenSSL has noted on this thread, behind what was attempted.
+    /// Describes `attempt`, followed by the first error in this thread's OpenSSL error queue.
     static func last(_ attempt: String) -> TLSError {
         let code = ERR_get_error()
         ERR_clear_error()
         guard code != 0 else { return TLSError(attempt) }
-        // A system call's number, which OpenSSL 3 marks by the highest of 32 bits.
+        // An `errno` value, which OpenSSL 3 marks with the highest of 32 bits.
         let isSystem = code & 0x8000_0000 != 0
         let text = isSystem ? strerror(Int32(truncatingIfNeeded: code & 0x7fff_ffff)) : nil
         let reason = text.map { String(cString: $0) } ?? ERR_reason_error_string(code).map { String(cString: $0) }
@@ -27,18 +27,18 @@ package struct TLSError: Error, Hashable, CustomStringConvertible {
     }
 }
 
-/// What a node shows to clients that connect by TLS, and what it wants to see.
+/// A node's TLS certificate and key, and its requirements for clients.
 package struct TLSIdentity: Hashable, Sendable {
     package enum Version: String, CaseIterable, Hashable, Sendable {
         case v12 = "1.2"
         case v13 = "1.3"
     }
 
-    /// A PEM file with the certificate, and those between it and a root.
+    /// A PEM file with the certificate and its intermediates.
     package var certificate: String
     /// A PEM file with its private key, without a passphrase.
     package var key: String
-    /// A PEM file with those whose certificates clients may show.
+    /// A PEM file with the certificate authorities that are trusted for client certificates.
     package var clientAuthority: String?
     /// Whether a client without a certificate is refused.
     package var requiresCertificate: Bool
@@ -59,7 +59,7 @@ package struct TLSIdentity: Hashable, Sendable {
     }
 }
 
-/// What many connections have in common. Any thread may begin a connection with it; it stays as long as one lives.
+/// The TLS settings that connections share. Any thread may create a connection, which retains the context.
 ///
 /// `@unchecked Sendable`: OpenSSL counts references and locks by itself, and nothing is set after `init`.
 package final class TLSContext: @unchecked Sendable {
@@ -81,16 +81,16 @@ package final class TLSContext: @unchecked Sendable {
         isServer = true
     }
 
-    /// For whoever connects and trusts anybody: a load generator.
+    /// A client context that does not verify the server, for load generators.
     package init() throws(TLSError) {
         context = try Self.makeContext(TLS_client_method())
         isServer = false
         expiresAt = 0
     }
 
-    /// For whoever connects, and trusts those whose certificates an authority has signed.
+    /// A client context that verifies the server's certificate.
     ///
-    /// - Parameter authority: a PEM file with them; nil: those that this system trusts.
+    /// - Parameter authority: a PEM file with the trusted authorities; nil for the system trust store.
     package init(authority: String?) throws(TLSError) {
         context = try Self.makeContext(TLS_client_method())
         isServer = false
@@ -118,7 +118,7 @@ package final class TLSContext: @unchecked Sendable {
 
     private static func prepare(_ context: OpaquePointer, _ identity: TLSIdentity) throws(TLSError) -> Int64 {
         ERR_clear_error()
-        // Were it to ask for a passphrase, it would ask the terminal.
+        // The default callback would prompt for a passphrase on the terminal.
         SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in 0 }
         guard copenssl_set_minimum(context, identity.minimum == .v13 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 else {
             throw .last("cannot set the minimum TLS version")
@@ -140,7 +140,7 @@ package final class TLSContext: @unchecked Sendable {
             SSL_CTX_set_client_CA_list(context, names)
             let mode = SSL_VERIFY_PEER | (identity.requiresCertificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
             SSL_CTX_set_verify(context, mode, nil)
-            // Without a name of its own a server that verifies refuses to go on with earlier sessions.
+            // Without a session id context, a server that verifies clients refuses session resumption.
             guard SSL_CTX_set_session_id_context(context, "henge", 5) == 1 else {
                 throw .last("cannot set the TLS session id context")
             }

@@ -9,7 +9,7 @@
 #ifndef CLINUX_H
 #define CLINUX_H
 
-// struct epoll_event: what happened, and what the watcher said that it be told with it.
+// struct epoll_event: the events, and the token that was registered with the descriptor.
 struct clinux_event {
     unsigned int events;
     unsigned long long token;

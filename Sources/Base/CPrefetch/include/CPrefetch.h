@@ -1,4 +1,4 @@
-// What Swift has no word for: asking the processor for a cache line before it is needed.
+// Cache-line prefetching, for which Swift has no builtin.
 
 #ifndef CPREFETCH_H
 #define CPREFETCH_H

@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-// How many top bits of a key hash tell its slice: 14, but where CFewSlices is linked too.
+// How many top bits of a key hash select its slice: 14, unless CFewSlices is linked too.
 extern const uint64_t cslices_bits;
 
 #endif
