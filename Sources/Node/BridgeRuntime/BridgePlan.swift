@@ -8,7 +8,7 @@ import Settings
 import Startup
 import TLS
 
-/// What a bridge's flags and the files that they name amount to. Making it changes nothing.
+/// A bridge's configuration, from its flags and the files that they name. Building it has no side effects.
 struct BridgePlan: Sendable {
     private static let clientPort: UInt16 = 11211
     private static let adminPort: UInt16 = 11213

@@ -2,7 +2,7 @@ import ClusterCore
 import Reactor
 import TLS
 
-/// Where one side is. The address is kept until it fails, because the old server's name may come to mean the bridge.
+/// One side's address. It is kept until it fails, because the old server's name may later resolve to the bridge.
 struct Destination: Sendable {
     let name: HostAndPort
     let tls: TLSContext?

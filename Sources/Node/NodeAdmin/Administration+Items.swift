@@ -7,7 +7,7 @@ import ClusterCore
 import NodeRuntime
 import Settings
 
-// What an operator asks about one key, and does with items.
+// Admin requests that inspect a key, or read and change items.
 
 extension Administration {
     package func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
@@ -28,7 +28,7 @@ extension Administration {
         return KeyReport(key, slice: place.slice, epoch: UInt64(place.epoch), holder: place.primary, owners: owners)
     }
 
-    /// What this node's store has, whether or not it may be served.
+    /// The key's item in this node's store, whether or not it may be served.
     private func peek(_ key: NamedKey, at place: KeyPlacement) -> KeyReport.Item? {
         guard let shards = node.shared.shards else { preconditionFailure("a node without shards") }
         let now = node.shared.now
@@ -52,7 +52,7 @@ extension Administration {
         switch request {
         case .get(let key), .set(let key, _, _, _), .delete(let key):
             try await checkService(tenant: key.tenant)
-            // A client is told of a miss then, which is safe; an operator wants the truth.
+            // Without a primary a client gets a miss, which is safe but would mislead an operator.
             guard await node.placement(of: key.stored)?.primary != nil else {
                 throw .unavailable("the key's slice has no primary: run 'henge status'")
             }
@@ -66,7 +66,7 @@ extension Administration {
         }
     }
 
-    /// Their names, sorted.
+    /// The tenants' names, sorted.
     var tenants: [String] { node.shared.users?.tenants.values.sorted() ?? [] }
 
     /// Throws where this node cannot act on the tenant's items.
@@ -88,7 +88,7 @@ extension Administration {
 }
 
 extension NamedKey {
-    /// As nodes know it (`StoredKey`).
+    /// The key in the form in which nodes store it (`StoredKey`).
     var stored: [UInt8] {
         let (bytes, number) = (Array(key.utf8), tenant.map(StoredKey.number(ofTenant:)) ?? 0)
         return bytes.withUnsafeBytes { StoredKey.isPlain($0, tenant: number) }

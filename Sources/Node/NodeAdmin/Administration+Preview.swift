@@ -6,7 +6,7 @@ import NodeRuntime
 import PeerProtocol
 import Settings
 
-// What an operation would do, in words. The checks are those that the operation itself meets.
+// Previews of admin operations. They run the same checks as the operations themselves.
 
 extension Administration {
     package func preview(

@@ -18,7 +18,7 @@ package import SystemdSupport
 
 /// The admin port's view of a node.
 package final class Administration: NodeAdministration {
-    /// For so long the status names a task that has ended.
+    /// How long the status lists a task after it has ended.
     private static let newsMilliseconds: UInt64 = 60_000
 
     let node: Node
@@ -39,7 +39,7 @@ package final class Administration: NodeAdministration {
     private struct State {
         var hasEnded = false
         var wasSeenSince = false
-        /// What the other members told last, for when they are silent.
+        /// The other members' last reports, used when they do not respond.
         var statistics: [String: (report: StatisticsReport, at: Instant)] = [:]
     }
 
@@ -64,7 +64,7 @@ package final class Administration: NodeAdministration {
         profiler = MemoryProfiler(shared: node.shared, separator: settings.prefixSeparator)
     }
 
-    /// After a drain, whoever follows it gets the last status; waits at most 3 s for that.
+    /// After a drain, waits at most 3 s for the command that follows it to fetch the final status.
     package func waitForLastLook() async {
         guard await node.snapshot()?.ownDrain?.state == .done else { return }
         state.withLock { $0.hasEnded = true }
@@ -145,7 +145,7 @@ package final class Administration: NodeAdministration {
         return condition.warnings + prefixWatch.warnings
     }
 
-    /// This node's part, and behind it those of the other members where the cluster is asked about.
+    /// This node's report, followed by those of the other members if the request covers the cluster.
     private func parts<Report: Decodable>(
         _ own: Report,
         _ target: String,
@@ -158,7 +158,7 @@ package final class Administration: NodeAdministration {
         return [own] + names.compactMap { reports[$0] }
     }
 
-    /// A node knows those since its own start only, so the others are asked.
+    /// A node only knows the tasks since its own start, so the other members are queried too.
     package func tasks(_ reach: Reach) async -> TaskList {
         let own = TaskList(tasks: (await node.snapshot()?.drains.map(TaskReport.init) ?? []) + restarts.own.all)
         return TaskList(sum: await parts(own, "/v1/tasks", reach))
@@ -207,7 +207,7 @@ package final class Administration: NodeAdministration {
         try await order(.undrain, name)
     }
 
-    /// Returns the task that the order has begun or ended.
+    /// Returns the task that the request has started or ended.
     private func order(
         _ order: NodeOrder,
         _ target: String,
@@ -334,7 +334,7 @@ package final class Administration: NodeAdministration {
         return report
     }
 
-    /// For a node that finds no cluster: what it refused since its start because keys, or names of clusters, differ.
+    /// For a node that finds no cluster: the traffic rejected since its start because keys or cluster names differ.
     private func refusals() -> String? {
         var counts: [(cause: EncryptionRefusal, count: UInt64)] = []
         for cause in [EncryptionRefusal.unknownKey, .plain, .foreignCluster] {
@@ -473,7 +473,7 @@ package final class Administration: NodeAdministration {
 
     package func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
         let snapshot = await node.snapshot()
-        // The accuser of a suspect is known by its id; names are for people.
+        // An event has only the id of a suspect's accuser, so look up its name for display.
         let names = snapshot?.members.map { ($0.record.id, $0.record.name) } ?? []
         let reports = snapshot?.journal.entries.map { entry in
             EventReport(entry) { id in names.first { $0.0 == id }?.1 ?? "\(id)" }

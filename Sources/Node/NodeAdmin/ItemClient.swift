@@ -6,21 +6,21 @@ import MemcacheProtocol
 import NodeRuntime
 import Reactor
 
-/// The admin port as a client of its own node, on a pair of sockets: what an operator reads and writes goes the way of
-/// every request, with all of its promises. It speaks the binary protocol, in which a key may have any bytes.
+/// Makes the admin port a client of its own node, over a socket pair, so an operator's reads and writes have the usual
+/// request path and guarantees. It uses the binary protocol, which allows any bytes in a key.
 struct ItemClient: Sendable {
     /// Longer than a worker lets a request wait.
     private static let patienceSeconds = 8
-    /// From here on the protocol takes a time to live for a moment.
+    /// The protocol reads a longer time to live as a Unix timestamp.
     private static let relativeSecondsMax: UInt32 = 30 * 86_400
 
     let node: Node
     let tenant: String?
 
-    /// The value of a get; nothing for the others. A flush is of this client's tenant.
+    /// Returns the value for a get, and no bytes otherwise. A flush affects this client's tenant.
     func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
         try await withCheckedContinuation { continuation in
-            // It blocks, and the admin port's connections bound how many do.
+            // This blocks a thread. The admin port's connection limit bounds the number of such threads.
             DispatchQueue.global().async {
                 continuation.resume(
                     returning: Result { () throws(AdministrationError) in

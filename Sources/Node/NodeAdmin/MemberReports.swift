@@ -3,22 +3,22 @@ import NodeRuntime
 import PeerProtocol
 import Synchronization
 
-/// Asks other members for their part of an answer, over the connections between nodes: their admin ports may be on loopback.
+/// Collects other members' reports over the links between nodes, because their admin ports may be on loopback.
 final class MemberReports: Sendable {
-    /// Nobody waits longer for members that do not answer.
+    /// How long to wait for the members' responses.
     private static let patienceMilliseconds = 300
 
     private let node: Node
-    /// When the questions were asked that each member has not answered yet. They end after a second at the latest.
+    /// When each member's outstanding requests were sent. They time out after a second.
     private let open = Mutex<[String: [ContinuousClock.Instant]]>([:])
 
     init(node: Node) {
         self.node = node
     }
 
-    /// What those of `members` say to a GET of `target` that answer in time, by name. One that is late with another answer is not waited for.
+    /// The timely responses to a GET of `target`, by member name. Skips a member that has an overdue request.
     ///
-    /// - Parameter isPatient: for what is large and asked for once: waits the second that a question between nodes may take.
+    /// - Parameter isPatient: for large, one-time requests: skips no member and waits the full timeout of a second.
     func ask<Report: Decodable>(
         _ target: String,
         of members: [String],

@@ -106,7 +106,7 @@ extension Metrics {
         ]
     }
 
-    /// How long clients waited, by what they asked for and where the answer came from.
+    /// Request latency, by operation and by where the request was served.
     private static func requests(_ facts: NodeStatistics, _ page: inout Page) {
         let name = "henge_request_duration_seconds"
         page.family(
@@ -149,7 +149,7 @@ extension Metrics {
         )
     }
 
-    /// Who clients are, and how they come.
+    /// Client authentication, TLS and tenants.
     private static func clients(_ facts: NodeStatistics, _ page: inout Page) {
         page.counter("henge_logins_total", "Client authentication attempts.", facts.commands.logins)
         page.counter(

@@ -215,9 +215,9 @@ enum Metrics {
         )
     }
 
-    /// What passed between this node and each other member.
+    /// Adds the statistics of the traffic with each other member.
     private static func peers(_ members: [MemberView], _ shared: SharedState, _ page: inout Page) {
-        // One that has lost its disk comes back under the name of a member that is down.
+        // Names can repeat: a node that has lost its disk rejoins under the name of a member that is down.
         var names: Set<String> = []
         let members = (members.filter(\.record.isLiving) + members).filter { names.insert($0.record.name).inserted }
         let peers = Array(zip(members.map { [("peer", $0.record.name)] }, shared.statistics(of: members.map(\.number))))
@@ -676,7 +676,7 @@ enum Metrics {
         }
     }
 
-    /// The text as it grows.
+    /// Builds the text of the response.
     struct Page {
         var text = ""
 
@@ -699,7 +699,7 @@ enum Metrics {
             return result
         }
 
-        /// `bounds` in microseconds; `counts` up to each of them and, last, of all; `sum` in seconds.
+        /// `bounds` are in microseconds, `counts` are cumulative and end with the total, and `sum` is in seconds.
         mutating func histogram(
             _ name: String,
             _ labels: [(String, String)],

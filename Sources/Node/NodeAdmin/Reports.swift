@@ -4,7 +4,7 @@ import ClusterCore
 package import Membership
 import PeerProtocol
 
-// From what the control plane knows to what the admin port says.
+// Converts the control plane's state to admin API reports.
 
 extension DoctorReport.Way {
     init(_ way: CheckedWay) {
@@ -203,7 +203,7 @@ extension TaskReport {
 }
 
 extension MemberRecord {
-    /// Where memcache clients connect, as people read it.
+    /// The client address, formatted for display.
     package var clientText: String {
         if client.port != 0 { return "\(client)" }
         return securedClient.map { "tls:\($0)" } ?? "-"

@@ -12,7 +12,7 @@ package import SystemdSupport
 /// Reports a node's state to the service manager. Does nothing where there is none.
 package final class ServiceStatus: Sendable {
     private let notifier: ServiceNotifier
-    /// What the service manager hears first of a stop.
+    /// The first status that the service manager gets during a stop.
     private let stopStatus: String
     private let extendedAt = Mutex(Instant(nanoseconds: 0))
 
@@ -55,7 +55,7 @@ package final class ServiceStatus: Sendable {
         notifier.watchdog()
     }
 
-    /// Keeps the service manager informed: the state in words, and that the loops turn.
+    /// Sends status lines to the service manager, and watchdog notifications while the event loops run.
     package func report(on node: Node) async {
         guard notifier.isActive else { return }
         let interval = min(notifier.watchdogMicroseconds.map { $0 / 2 } ?? 2_000_000, 2_000_000)

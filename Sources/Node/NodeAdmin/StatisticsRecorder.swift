@@ -15,9 +15,9 @@ final class StatisticsRecorder: Sendable {
 
     /// Some 100 bytes each.
     private static let samplesMax = Int(3600 / HistoryReport.intervalSeconds)
-    /// Rates are since the newest reading that is at least so old: up to ten seconds where nobody has asked.
+    /// Rates start at the newest reading of at least this age. Without requests it can be ten seconds old.
     private static let rateMilliseconds: UInt64 = 1500
-    /// Readings that are kept are at least so far apart, however often somebody asks.
+    /// The minimum interval between stored readings, however often statistics are requested.
     private static let readingMilliseconds: UInt64 = 500
 
     private let node: Node

@@ -9,7 +9,7 @@ protocol PeerAdmission: AnyObject {
     func admit(_ caller: Hello) -> PeerNumber
     /// Takes another node's membership state, and returns the reply.
     func exchange(_ bytes: UnsafeRawBufferPointer) -> [UInt8]
-    /// Takes a connection of the control lane; `bytes` came behind its `hello`.
+    /// Takes a connection of the control lane; `bytes` arrived after its `hello`.
     func acceptLink(
         _ descriptor: Int32,
         peer: PeerNumber,
@@ -17,7 +17,7 @@ protocol PeerAdmission: AnyObject {
         bytes: [UInt8],
         encryption: EncryptedConnection.Handed?
     )
-    /// Takes a connection of the gossip lane; `bytes` came behind its `hello`.
+    /// Takes a connection of the gossip lane; `bytes` arrived after its `hello`.
     func acceptGossip(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?)
 }
 
@@ -25,7 +25,7 @@ protocol PeerAdmission: AnyObject {
 struct ArrivingPeer: Sendable {
     var descriptor: Int32
     var hello: Hello
-    /// What came behind the hello. On the exchange lane, the caller's membership state.
+    /// The bytes after the hello. On the exchange lane, the caller's membership state.
     var bytes: [UInt8]
     var encryption: EncryptedConnection.Handed?
 

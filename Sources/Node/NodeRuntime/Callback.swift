@@ -1,6 +1,6 @@
 import Reactor
 
-/// A descriptor whose readiness is a call.
+/// An event handler that calls a closure when its descriptor is ready.
 final class Callback: EventHandler {
     private let body: () -> Void
 

@@ -145,7 +145,7 @@ final class ClientAcceptor {
         worker.post(.client(client))
     }
 
-    /// The worker with the fewest clients, so that shares stay even when connections close; of equals, in turn.
+    /// The worker with the fewest clients, so the load stays even when connections close. Ties go round-robin.
     private func workerForClient() -> WorkerPort {
         var best = nextWorker % shared.workers.count
         var fewest = Int.max

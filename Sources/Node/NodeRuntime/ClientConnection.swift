@@ -6,13 +6,13 @@ import Reactor
 import Synchronization
 import TLS
 
-/// One client's socket: reads into a session, writes what the session has, closes between requests.
+/// One client's socket: feeds its input to a session, sends the session's output, and closes between requests.
 ///
-/// Watched by edges, once for its whole life: the loop says what is new, and the connection remembers what it has left
-/// undone. So nothing is asked of the kernel but to read and to send, and whoever is not read costs no wake-ups.
+/// The socket is registered once, edge-triggered, and the connection tracks its unfinished work. So the only system
+/// calls are reads and sends, and a client that is not being read causes no wake-ups.
 ///
-/// An idle connection has no buffers. Requests are read into the worker's buffer, and what came in part moves to one
-/// that is lent; so is the room for answers.
+/// An idle connection has no buffers. Requests are read into the worker's buffer. Incomplete requests and replies use
+/// buffers borrowed from a pool.
 final class ClientConnection: EventHandler {
     /// Bytes taken from the kernel at once. Larger pipelines are taken in parts, so that connections stay fair.
     static let readBytesMax = 64 * 1024
@@ -26,30 +26,30 @@ final class ClientConnection: EventHandler {
     private let worker: Unmanaged<Worker>
     var registration: Registration?
     let session: ClientSession
-    /// Nil where the client speaks in the clear.
+    /// Nil for an unencrypted connection.
     private let tls: TLSConnection?
     /// Whether a hot restart can pass it on. OpenSSL cannot export a session, and administrators are in this process.
     private let isKeepable: Bool
-    /// What has come and is not taken yet. In memory of its own, see `ClientSession.Storage`.
+    /// Input that the session has not consumed. Allocated separately; see `ClientSession.Storage`.
     private let input: UnsafeMutablePointer<ByteBuffer>
     private(set) var isClosed = false
     /// The kernel may have something to be read.
     private var isReadable = false
     /// The loop has polled the socket. Its first event comes at once, since it is writable.
     private var isPolled = false
-    /// The kernel took less than was there; it says when it has room again.
+    /// The last send was incomplete, so the connection waits for a writable event.
     private var isBlocked = false
     /// The client has closed its side, and all it sent has been read.
     private var isAtEnd = false
-    /// The worker looks at it at the end of this turn.
+    /// The worker flushes it at the end of this iteration.
     var isTouched = false
-    /// The worker lets it go on at the start of the next turn.
+    /// The worker resumes it at the start of the next iteration.
     var goesOn = false
-    /// The worker looks at it at the end of the next turn too.
+    /// Its replies are held back, so the worker checks it again at the end of the next iteration.
     var isCorked = false
-    /// Where the worker's list has it.
+    /// Its index in the worker's list of connections.
     var position = -1
-    /// When the client last said something.
+    /// When the client last sent something.
     let activity: OpenConnections.Activity
     let openedAt: Instant
     /// When its TLS handshake last waited for this node, or `openedAt`. The client's time to log in counts from here.
@@ -100,10 +100,10 @@ final class ClientConnection: EventHandler {
         input.deallocate()
     }
 
-    /// The connection of a session that is not gone.
+    /// The session's connection; nil if it has closed.
     static func of(_ session: ClientSession) -> ClientConnection? {
         guard !session.isGone, let address = UnsafeRawPointer(bitPattern: session.token) else { return nil }
-        // A session that is not gone has its connection, which set the token and marks the session when it closes.
+        // Safe: the connection set the token, and marks the session as gone when it closes.
         return Unmanaged<ClientConnection>.fromOpaque(address).takeUnretainedValue()
     }
 
@@ -135,12 +135,12 @@ final class ClientConnection: EventHandler {
         if isPolled, !isReadable, input.pointee.isEmpty { worker.noteNoInput(of: session) }
     }
 
-    /// Whether the client is not let in yet.
+    /// Whether the client has yet to log in or to complete its TLS handshake.
     var isStranger: Bool { session.mustLogIn || tls?.isEstablished == false }
 
     private var mayRead: Bool { !isAtEnd && !isBlocked && session.mayRead }
 
-    /// One read, and as much of it as the session takes.
+    /// Reads once, and passes the session as much as it accepts.
     private func read(_ worker: Worker, isClosing: Bool) {
         let isFresh = input.pointee.isEmpty
         let buffer = isFresh ? worker.input : input
@@ -160,7 +160,7 @@ final class ClientConnection: EventHandler {
             ?? Socket.receive(descriptor, into: &buffer.pointee, max: bytesMax)
         switch received {
         case .bytes(let count):
-            // Less than there was room for: that was all, unless the end is behind it.
+            // A short read has emptied the socket, unless the end of input is still to be read.
             isReadable = (tls?.hasFilledRoom ?? (count == bytesMax)) || isClosing
             activity.at.store(worker.loop.now.instant.nanoseconds, ordering: .relaxed)
             worker.countRead(count)
@@ -173,7 +173,7 @@ final class ClientConnection: EventHandler {
             isReadable = tls?.hasFilledRoom ?? false
             if isReadable || tls?.hasOutput ?? false { worker.touch(self) }
         case .closed:
-            // What was asked before is still answered.
+            // Requests that have already arrived still get their replies.
             isAtEnd = true
             worker.endWait(of: session)
             worker.touch(self)
@@ -181,7 +181,7 @@ final class ClientConnection: EventHandler {
         }
     }
 
-    /// Whether a client that is not through with its handshake may go on with it; else it does in the next turn.
+    /// Limits the handshake steps per iteration. Returns false if this one is deferred to the next iteration.
     private func mayShakeHands(_ tls: TLSConnection, _ worker: Worker) -> Bool {
         if tls.isEstablished { return true }
         guard worker.handshakesLeft > 0 else {
@@ -210,7 +210,7 @@ final class ClientConnection: EventHandler {
         return received
     }
 
-    /// Gives the session what is there from `start` on, as far as it takes it, and keeps the rest.
+    /// Passes the bytes from `start` on to the session, and keeps those that it does not consume.
     private func take(_ buffer: UnsafeMutablePointer<ByteBuffer>, from start: Int, isFresh: Bool, _ worker: Worker) {
         let bytes = UnsafeRawBufferPointer(rebasing: buffer.pointee.bytes[start...])
         let consumed = worker.receive(bytes, session)
@@ -235,7 +235,7 @@ final class ClientConnection: EventHandler {
         worker.touch(self)
     }
 
-    /// Goes on with what was left in the turn before: input that waits, then the kernel's.
+    /// Resumes the previous iteration's work: first the buffered input, then the socket.
     func goOn(_ worker: Worker) {
         guard !isClosed, !worker.isPaused else { return }
         if session.wantsResume {
@@ -245,10 +245,10 @@ final class ClientConnection: EventHandler {
         }
     }
 
-    /// Runs of a value that are sent from the store; the rest of a longer one waits as other answers do.
+    /// The most chunks of a value that are sent straight from the store. The rest is buffered like other replies.
     private static let partsMax = 64
 
-    /// Sends a value between other bytes, as far as the kernel takes it; how many bytes of all.
+    /// Sends a value and the bytes around it. Returns the total number of bytes that the kernel accepted.
     func send(_ before: UnsafeRawBufferPointer, _ value: ItemValue, _ after: UnsafeRawBufferPointer) -> Int {
         if isBlocked || tls != nil { return 0 }
         return withUnsafeTemporaryAllocation(of: iovec.self, capacity: Self.partsMax + 2) { parts in
@@ -267,7 +267,7 @@ final class ClientConnection: EventHandler {
         }
     }
 
-    /// One send; then the session goes on at the next turn, if there is something.
+    /// Sends once, and schedules the session for the next iteration if it has more work.
     func flush(now: Instant, isStopping: Bool, _ worker: Worker) {
         guard !isClosed, !isBlocked else { return }
         if let until = session.cork(now: now, hasInput: isReadable) {
@@ -293,7 +293,7 @@ final class ClientConnection: EventHandler {
             }
         }
         if isBlocked {
-            // An answer that is too slow to leave is given up by `idleTimeout` or by the kernel's keep-alive.
+            // If the send stays blocked, `idleTimeout` or TCP keep-alive closes the connection.
             if session.wantsResume, session.hasRoom { worker.goOnLater(self) }
             return
         }
@@ -303,7 +303,7 @@ final class ClientConnection: EventHandler {
             worker.close(self)
             return
         }
-        // Without room it waits for other nodes; their answers have it looked at again.
+        // A full session waits for other nodes, whose responses trigger another flush.
         if session.wantsResume ? session.hasRoom : isReadable && mayRead { worker.goOnLater(self) }
     }
 
@@ -312,12 +312,12 @@ final class ClientConnection: EventHandler {
         if activity.at.load(ordering: .relaxed) < limit { input.pointee.shrink(to: session.reservedInputBytes) }
     }
 
-    /// Takes back what only a busy connection needs, if it has been silent since before `limit`.
+    /// Frees the spare memory of a connection that has been silent since before `limit`.
     func trim(silentSince limit: UInt64) {
         if activity.at.load(ordering: .relaxed) < limit { session.trim() }
     }
 
-    /// Closes a client that has been silent since before `limit`, in nanoseconds, and owes nothing but to read.
+    /// Closes a client that has been silent since before `limit` (nanoseconds), if it is idle or does not read.
     func close(silentSince limit: UInt64, _ worker: Worker) {
         guard !isClosed, activity.at.load(ordering: .relaxed) < limit, session.isIdle || isBlocked else { return }
         worker.countIdleTimeout()

@@ -2,9 +2,9 @@ package import ClusterCore
 package import Reactor
 import TLS
 
-/// A place where clients connect.
+/// An address that listens for clients.
 package enum ClientPlace: Hashable, Sendable {
-    /// TCP in the clear.
+    /// Unencrypted TCP.
     case open(Endpoint)
     case secured(Endpoint)
     /// A unix socket, and the permissions of its file.
@@ -17,7 +17,7 @@ struct ArrivingClient: Sendable {
         case open
         case secured(TLSContext)
         case local
-        /// From this process, for somebody at the admin port.
+        /// From this process, for a request at the admin port.
         case administrator(tenant: String?)
         /// From the previous process.
         indirect case kept(KeptConnection)

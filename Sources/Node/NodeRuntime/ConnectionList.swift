@@ -1,6 +1,6 @@
 /// A list of connections, without owning them: their thread does.
 final class ConnectionList<Connection: AnyObject> {
-    /// In memory of its own, as in `ClientSession.Storage`.
+    /// Allocated separately, as in `ClientSession.Storage`.
     private struct State {
         var items: UnsafeMutablePointer<Unmanaged<Connection>>
         var capacity = 64

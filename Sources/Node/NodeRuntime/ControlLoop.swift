@@ -12,7 +12,7 @@ import Synchronization
 /// The control thread: runs the control plane, and connects it with gossip, the acceptors, the links of the control lane
 /// and the node's storage.
 final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
-    /// How often at most the log tells of logins that were refused.
+    /// The minimum interval between log lines about refused logins.
     static let loginLogMilliseconds: UInt64 = 60_000
 
     let loop: EventLoop
@@ -32,10 +32,10 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private var messages: [ControlPort.Message] = []
     private var orders: [UInt64: @Sendable (OrderOutcome) -> Void] = [:]
     private var inquiries: [UInt64: @Sendable (PeerAnswer??) -> Void] = [:]
-    /// Who waits for a doctor check.
+    /// Callbacks that wait for the result of a doctor check.
     private var doctorChecks: [@Sendable (DoctorCheck?) -> Void] = []
     private var loginsLoggedAt: Instant?
-    /// Workers that may still be sending what the node answered in the generation that is over.
+    /// The number of workers that may still be sending replies of the fenced generation.
     private var unconfirmed = 0
     private var end = NodeEnd.stopped
     private var pause: ClientPause
@@ -91,7 +91,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
 
     var isKeptStoreUnused: Bool { plane.isKeptStoreUnused }
 
-    /// Answers who asked too late to be answered in a turn.
+    /// Responds to the requests that arrived after the loop's last iteration.
     func answerRemaining() {
         for message in shared.control.mailbox.drain() {
             switch message {
@@ -117,8 +117,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         doctorChecks = []
     }
 
-    /// Calls the control plane. What it hears in a long turn must not count as heard at the turn's begin, or somebody would
-    /// be taken for silent too soon.
+    /// Calls the control plane with a fresh time. If messages were dated to the start of a long iteration, their
+    /// senders would time out too early.
     private func tell<Result>(_ body: (inout ControlPlane, inout ControlCall) -> Result) -> Result {
         readClocks()
         return body(&plane, &call)
@@ -129,7 +129,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         plane.readClocks(loop.readClock(), &call)
     }
 
-    // MARK: - The turn
+    // MARK: - Iterations
 
     private func turn() -> Instant {
         // A worker that suspects a pause only wakes this loop.
@@ -329,8 +329,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
                 shared.control.post(isStored ? .logReplaced : .logFailed)
             }
         case .beginGeneration:
-            // What was answered in the generation that is over leaves first: others serve as soon as they hear of the
-            // next one.
+            // The old generation's replies must be sent first, because other nodes start to serve its slices as soon as
+            // they learn of the new generation.
             unconfirmed = shared.workers.count
             for worker in shared.workers { worker.post(.confirm) }
         case .useKeys(let ring):
@@ -355,7 +355,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         stopAccepting()
         for worker in shared.workers { worker.post(message) }
         shared.replication.post(.stop)
-        // What the links still hold leaves before the loop ends.
+        // Send the links' remaining output before the loop ends.
         linkTable.flush()
         gossip.flush()
         loop.stop()

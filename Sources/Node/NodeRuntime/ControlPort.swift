@@ -17,22 +17,22 @@ final class ControlPort: Sendable {
         case connection(peer: PeerNumber, worker: UInt8, isUp: Bool)
         /// A connection that a member opened to a worker has ended, or begins.
         case interruption(from: PeerNumber)
-        /// An administrator's question; the answer is given from the control thread.
+        /// A read-only admin request, which runs on the control thread.
         case ask(@Sendable (inout ControlPlane, Now) -> Void)
-        /// A question to another member's admin port, and its answer; nil where there is no such member, `.some(nil)` where it
-        /// is silent.
+        /// An admin request for another member. The reply is nil if there is no such member, and `.some(nil)` if it
+        /// does not respond.
         case inquire(node: String, target: String, reply: @Sendable (PeerAnswer??) -> Void)
-        /// What this node's admin port says to another member.
+        /// This node's response to another member's admin request.
         case answered(id: UInt64, PeerAnswer, to: PeerNumber)
-        /// A drain, its way back, and the answer.
+        /// Starts or cancels a drain.
         case order(NodeOrder, node: String, by: String, reply: @Sendable (OrderOutcome) -> Void)
-        /// The word that a member will not return, and the answer.
+        /// Forgets a member that will not return.
         case forget(node: String, reply: @Sendable (OrderOutcome) -> Void)
-        /// The word to form a cluster without a majority of the seeds, and the answer.
+        /// Forces a bootstrap without a majority of the seeds.
         case form(reply: @Sendable (OrderOutcome) -> Void)
-        /// An order to finalize, hold or resume the upgrade, and the answer.
+        /// Finalizes, holds or resumes the upgrade.
         case upgrade(UpgradeOrder, reply: @Sendable (OrderOutcome) -> Void)
-        /// A change of the cluster keys, and the answer.
+        /// Changes the cluster keys.
         case keys(KeyRingChange, reply: @Sendable (OrderOutcome) -> Void)
         /// The key ring is on disk.
         case stored(KeyRing)
@@ -41,17 +41,17 @@ final class ControlPort: Sendable {
         case logReplaced
         case logFailed
         case ringBuilt(RingOrder.Result)
-        /// A worker has nothing under way that it answered before it was asked.
+        /// A worker has no unsent reply from before the `confirm` message.
         case confirmed
         /// The node's next generation is on disk.
         case begin(generation: UInt64)
-        /// The word that removals from the ring wait no longer, and who was told.
+        /// Ends a rebalance pause. The reply lists the notified members.
         case resumeRebalancing(reply: @Sendable (RebalanceResumption) -> Void)
-        /// Read the settings again; and the request that asks for it, where one does.
+        /// Reloads the settings. `requester` is the client request that waits for it, if any.
         case reload(requester: UInt64?)
-        /// These hold now; the control plane follows.
+        /// New settings for the control plane to apply.
         case settings(LiveSettings)
-        /// The wish to check all members; nil where the node has stopped.
+        /// Checks all members. The reply is nil if the node has stopped.
         case doctorCheck(reply: @Sendable (DoctorCheck?) -> Void)
         /// The next stop hands off, whatever the settings say.
         case stopByHandoff

@@ -12,9 +12,9 @@ final class EncryptedConnection {
     }
 
     private var encryptor: LinkEncryptor
-    /// The encryptor's, which is copied whenever it is asked.
+    /// Cached, because reading it from the encryptor copies the encryptor.
     private var isEstablished = false
-    /// What has come and is not a whole record yet.
+    /// Received bytes that are not a whole record yet.
     private var input = ByteBuffer(capacity: 4096)
     /// What is encrypted and not sent yet.
     private var output = TransmitBuffer(capacity: 4096)
@@ -25,7 +25,7 @@ final class EncryptedConnection {
         output.buffer.append(encryptor.greeting)
     }
 
-    /// Goes on with a connection that another thread began.
+    /// Continues a connection that another thread opened.
     init(_ handed: Handed) {
         encryptor = handed.encryptor
         input.append(handed.input)
@@ -41,13 +41,13 @@ final class EncryptedConnection {
 
     func handOff() -> Handed { Handed(encryptor: encryptor, input: input.array(), output: output.array()) }
 
-    /// The cluster key that the other side has shown to have last; nil before the handshake is done.
+    /// The cluster key that the peer last proved to have; nil before the handshake is done.
     var keyID: ClusterKeyID? { encryptor.keyID }
 
     /// See `LinkEncryptor.gatewayKey`.
     var gatewayKey: ClusterKey? { encryptor.gatewayKey }
 
-    /// Follows the key ring; what there is to say of it leaves with the next `send`.
+    /// Adopts a new keyring. Any resulting message to the peer goes out with the next `send`.
     func adopt(_ ring: KeyRing) { encryptor.adopt(ring, into: &output.buffer) }
 
     /// Bytes that are encrypted and that the kernel has not taken.
@@ -73,7 +73,7 @@ final class EncryptedConnection {
         return received
     }
 
-    /// The same by way of `room`, which connections share. This one then keeps no more than an incomplete record.
+    /// The same through the shared buffer `room`, so this connection keeps at most an incomplete record.
     func receive(
         _ descriptor: Int32,
         through room: inout ByteBuffer,

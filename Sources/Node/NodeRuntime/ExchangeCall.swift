@@ -75,7 +75,7 @@ final class ExchangeCall: EventHandler {
         }
     }
 
-    /// Sends what can be sent; returns whether the connection lives.
+    /// Sends what can be sent; returns whether the connection is still open.
     private func flush(_ registration: Registration) -> Bool {
         let sent = encryption?.send(descriptor, from: &output) ?? Socket.send(descriptor, from: &output)
         if case .failed = sent {

@@ -59,7 +59,7 @@ package final class Gateway: Restartable {
             logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
         )
         let own = configuration.own
-        // Libraries that discover the nodes by themselves are to stay with the gateway.
+        // Libraries with auto-discovery must keep using the gateway.
         var addresses = Topology.Clients()
         addresses.endpoints = own.client.port == 0 ? [] : [own.client]
         addresses.secured = own.securedClient.map { [$0] } ?? []
@@ -115,7 +115,7 @@ package final class Gateway: Restartable {
     /// Returns when the gateway has ended. Call it once.
     package func ended() async -> End { await ends.first { _ in true } ?? .stopped }
 
-    /// From now on these hold.
+    /// Applies reloaded settings.
     package func adopt(_ settings: LiveSettings) {
         shared.adopt(settings)
         shared.control.post(.settings(settings))

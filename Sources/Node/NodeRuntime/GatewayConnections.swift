@@ -12,7 +12,7 @@ struct ArrivingGateway: Sendable {
     var hello: Hello
     /// Nil in a cluster without a key.
     var key: GatewayKey?
-    /// What came behind the hello.
+    /// The bytes after the hello.
     var bytes: [UInt8]
     var encryption: EncryptedConnection.Handed?
 }
@@ -75,7 +75,7 @@ final class GatewayConnections {
     private static let timeoutNoteMilliseconds: UInt64 = 1000
     private static let timeoutLogMilliseconds: UInt64 = 60_000
 
-    /// Has the table, and so outlives it.
+    /// Owns the table, and so outlives it.
     private unowned(unsafe) let worker: Worker
     private var connections: [UInt32: GatewayConnection] = [:]
     private var dirty: [GatewayConnection] = []
@@ -95,7 +95,7 @@ final class GatewayConnections {
     var nextDeadline: Instant { resumed.isEmpty ? feed.nextDeadline : Instant(nanoseconds: 0) }
 
     func accept(_ arriving: ArrivingGateway) {
-        // Apart from the numbers of `LinkTable`, and never one that is in use.
+        // Disjoint from the numbers of `LinkTable`, and not in use.
         repeat { lastNumber = (lastNumber &+ 1) | GatewayLink.peerBit } while connections[lastNumber] != nil
         let link = GatewayLink(
             number: lastNumber,
@@ -127,7 +127,7 @@ final class GatewayConnections {
         for connection in connections.values { close(connection) }
     }
 
-    /// Closes the connections on which responses are about to leave, unsent: they may be outdated.
+    /// Closes the connections with unsent responses, because those may be stale.
     func abandonAnswers() {
         for connection in dirty { close(connection) }
     }
@@ -142,7 +142,7 @@ final class GatewayConnections {
         count(connection.link, change: -1)
     }
 
-    /// The link of its first worker stands for a gateway.
+    /// A gateway is counted by the link of its first worker.
     private func count(_ link: GatewayLink, change: Int) {
         guard link.caller.worker == 0 else { return }
         worker.shared.gateways.gatewayCount.add(change, ordering: .relaxed)

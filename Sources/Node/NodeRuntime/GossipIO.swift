@@ -6,7 +6,7 @@ import Reactor
 
 /// Takes the gossip that arrives, and supplies what membership exchanges send.
 protocol GossipOwner: AnyObject {
-    /// Who this node is.
+    /// Identifies this node to its peers.
     var hello: Hello { get }
     /// A datagram, decrypted. `isStreamed`: it came over TCP although this node uses UDP. `ageNanoseconds`: how long it
     /// waited in the kernel.
@@ -121,7 +121,7 @@ final class GossipIO: GossipStreamOwner {
 
     // MARK: - Receiving
 
-    /// Takes a connection of the gossip lane that another node opened; `bytes` came behind its first frame.
+    /// Takes a connection of the gossip lane that another node opened; `bytes` arrived after its first frame.
     func accept(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?) {
         streams.accept(descriptor, bytes: bytes, encryption: encryption)
     }

@@ -5,17 +5,17 @@ import Reactor
 
 // Gossip over TCP.
 //
-// Some networks let TCP through and drop UDP, for one pair of nodes or for all. Datagrams then travel on connections of
-// their own: opened when there is something to say, closed when they have been idle. What is lost with a connection is
-// lost like a datagram; membership repeats what matters. Every frame says the sender's cluster endpoint, by which the
-// receiver knows it, and on whose connection it answers.
+// Some networks pass TCP and drop UDP, for one pair of nodes or for all. Datagrams then use dedicated connections,
+// which are opened on demand and closed when idle. Data lost with a connection counts as lost datagrams: membership
+// retransmits what matters. Every frame carries the sender's cluster endpoint, by which the receiver identifies the
+// sender and picks the connection for its reply.
 
 /// Receives the datagrams that arrive on a stream.
 protocol GossipStreamOwner: AnyObject {
     var loop: EventLoop { get }
     var shared: SharedState { get }
     var hello: Hello { get }
-    /// A datagram from the node that is called at that endpoint.
+    /// A datagram from the node with that cluster endpoint.
     func receiveStreamed(_ datagram: UnsafeRawBufferPointer, from endpoint: Endpoint)
 }
 
@@ -26,7 +26,7 @@ final class GossipStream: EventHandler {
     private static let readBytesMax = 64 * 1024
 
     private let descriptor: Int32
-    /// Where the other side is called. For an accepted stream it is what the last datagram said.
+    /// The peer's cluster endpoint. An accepted stream takes it from the last datagram.
     private(set) var endpoint: Endpoint?
     fileprivate(set) var usedAt: Instant
     private unowned let streams: GossipStreams
@@ -71,7 +71,7 @@ final class GossipStream: EventHandler {
         flush()
     }
 
-    /// Bytes that came before the stream was one.
+    /// Takes the bytes that were read along with the hello.
     fileprivate func accept(_ bytes: [UInt8]) {
         input.append(bytes)
         take()
@@ -120,11 +120,11 @@ final class GossipStream: EventHandler {
             return
         }
         input.removeFirst(consumed)
-        // A datagram is small; whoever announces more is not a node.
+        // Datagrams are small, so a peer that announces a larger frame is not a node.
         if input.count > Self.readBytesMax { streams.close(self) }
     }
 
-    /// Puts a datagram on its way; one for which there is no room is dropped.
+    /// Sends a datagram, or drops it if the buffer is full.
     func send(_ datagram: [UInt8]) {
         guard registration != nil, output.unsentBytes + (encryption?.unsentBytes ?? 0) < Self.outputBytesMax else {
             streams.dropped += 1
@@ -156,7 +156,7 @@ final class GossipStream: EventHandler {
         Socket.close(descriptor)
     }
 
-    /// Whether the stream rests on a key that is not trusted any more, after it went over to the one in use.
+    /// Returns true if the peer's key is not in the keyring any more. Otherwise the stream adopts the keyring.
     fileprivate func isOutdated(by ring: KeyRing) -> Bool {
         guard let encryption else { return false }
         if let id = encryption.keyID, ring[id] == nil { return true }
@@ -178,7 +178,7 @@ final class GossipStreams {
     fileprivate unowned let owner: any GossipStreamOwner
     fileprivate let ownEndpoint: Endpoint
     private var streams: [ObjectIdentifier: GossipStream] = [:]
-    /// The one on which an endpoint is spoken to: whichever came first, ours or theirs.
+    /// The stream for sending to each endpoint, whichever side opened it.
     private var byEndpoint: [Endpoint: GossipStream] = [:]
     /// Datagrams dropped for want of room or of a connection, since the start.
     fileprivate(set) var dropped: UInt64 = 0
@@ -211,12 +211,12 @@ final class GossipStreams {
         stream.begin()
     }
 
-    /// An accepted stream has said who calls. The newest counts: an earlier one may be of a process that has ended.
+    /// Records an accepted stream's peer. The newest stream wins, because an older one may be from a dead process.
     fileprivate func know(_ stream: GossipStream, at endpoint: Endpoint) {
         byEndpoint[endpoint] = stream
     }
 
-    /// Takes a connection that another node opened; `bytes` came behind its first frame.
+    /// Takes a connection that another node opened; `bytes` arrived after its first frame.
     func accept(_ descriptor: Int32, bytes: [UInt8], encryption: EncryptedConnection?) {
         let stream = GossipStream(descriptor, endpoint: nil, encryption: encryption, streams: self)
         if add(stream, descriptor, interest: .readable) { stream.accept(bytes) }

@@ -10,7 +10,7 @@ package struct Inheritance: Sendable {
         package var origin: StoreCheckpoint.Origin
         /// Until when they may be used.
         package var validUntil: Instant
-        /// Reads the checkpoint, which can have megabytes, and replicas the items into the arena if they are in another
+        /// Reads the checkpoint, which can have megabytes, and copies the items into the arena if they are in another
         /// one. It is called once.
         package var load: @Sendable () -> StoreCheckpoint
 

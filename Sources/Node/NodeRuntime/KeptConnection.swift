@@ -47,7 +47,7 @@ extension KeptConnection {
 
 /// The client connections of the previous process.
 package struct InheritedConnections: Sendable {
-    /// Up to so many cost little enough to be handled within the clients' pause.
+    /// Up to this many connections can be restored quickly enough while the clients are paused.
     package static let promptCountMax = 1024
 
     var prompt: [KeptConnection]

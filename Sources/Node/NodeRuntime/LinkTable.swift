@@ -5,10 +5,10 @@ import PeerProtocol
 import Reactor
 import Synchronization
 
-/// Who handles what a thread's links bring.
+/// Handles the frames and events of a thread's links.
 protocol LinkOwner: AnyObject {
     var loop: EventLoop { get }
-    /// Frames, of which the last may be cut short, before they are taken one by one. Returns how many bytes it looked at.
+    /// Looks ahead at frames before each is received. The last may be incomplete. Returns the bytes examined.
     func expect(_ frames: UnsafeRawBufferPointer) -> Int
     /// A whole frame. `link` is where answers go back. Malformed bytes end the link.
     func receive(
@@ -17,15 +17,15 @@ protocol LinkOwner: AnyObject {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes)
-    /// A connection on which this thread asks works, or works no longer.
+    /// A connection for this thread's requests has come up or gone down.
     func linkChanged(to peer: PeerNumber, isUp: Bool)
-    /// A connection on which the peer asks has ended, or begins: what the peer had to say in between is lost.
+    /// A connection for the peer's requests has closed or opened. Frames that it sent in between are lost.
     func linkInterrupted(from peer: PeerNumber)
     /// Bytes have come from a member.
     func noteProgress(of peer: PeerNumber)
     /// The unsent bytes for a member have grown, or shrunk if `bytes` is negative.
     func backlogChanged(by bytes: Int, for peer: PeerNumber)
-    /// Who this thread is.
+    /// Identifies this thread to its peers.
     var hello: Hello { get }
     var shared: SharedState { get }
 }
@@ -40,17 +40,17 @@ final class Link: EventHandler {
     let number: UInt32
     let peer: PeerNumber
     let descriptor: Int32
-    /// Outlives its links: whoever has it closes all of them before it goes.
+    /// The table outlives its links, because its owner closes them all first.
     private unowned(unsafe) let table: LinkTable
     var registration: Registration?
-    /// In memory of their own: a stored property of a class is checked for overlapping accesses each time.
+    /// Allocated separately, because each access to a stored property of a class costs an exclusivity check.
     let output: UnsafeMutablePointer<TransmitQueue>
     private let partial: UnsafeMutablePointer<PartialFrame>
     var isDirty = false
     var stallMark = StallWatch.Mark()
-    /// Of a call through a relay, until the relay has reached the member.
+    /// The handshake with a relay; set until the relay has reached the member.
     fileprivate var relayCall: HelloExchange?
-    /// Whether it has frames that wait for others.
+    /// Whether it has non-urgent frames that wait to be batched with others.
     fileprivate var isPatient = false
     fileprivate(set) var isClosed = false
     fileprivate var leavesZone = false
@@ -117,7 +117,7 @@ final class Link: EventHandler {
         if !isDirty, events.contains(.writable) || (!isPatient && unsentBytes > 0) { flush() }
     }
 
-    /// Frames that came behind the first one, before the link was a link.
+    /// Takes the frames that were read along with the hello.
     func accept(_ bytes: [UInt8]) {
         bytes.withUnsafeBytes { take($0) }
     }
@@ -203,7 +203,7 @@ final class Link: EventHandler {
         return consumed
     }
 
-    /// Sends what is there; what the kernel does not take goes when it has room.
+    /// Sends the queued output. The rest follows when the socket is writable again.
     func flush() {
         guard !isClosed, !isConnecting, let registration else { return }
         let before = output.pointee.unsentBytes
@@ -231,7 +231,7 @@ final class Link: EventHandler {
 
 /// The links of one thread: one to every member, and those that members opened to it.
 final class LinkTable {
-    /// Has the table, and so outlives it.
+    /// Owns the table, and so outlives it.
     unowned(unsafe) let owner: any LinkOwner
     fileprivate var rules: LinkRules
     fileprivate var stalls: StallWatch
@@ -242,13 +242,13 @@ final class LinkTable {
     /// Links that have something for `flush`, and how much of it is urgent frames.
     private let dirty = ConnectionList<Link>()
     private(set) var urgentBytes = 0
-    /// Links that are closed, as long as `dirty` names them.
+    /// Keeps closed links alive while `dirty` refers to them.
     private var departed: [Link] = []
-    /// Links with frames that wait for others, and until when.
+    /// Links with non-urgent frames that wait to be batched, and the deadline for sending those.
     private var patient: [Link] = []
     private var patientUntil = Instant.distantFuture
-    /// Links to which frames went lately, by the bits of their target: most frames of a turn go to a few. All of them
-    /// are in `links`. In memory of its own, as in `Link`.
+    /// A cache of recently used links, indexed by bits of the target, because most frames of an iteration go to a few
+    /// links. All of them are in `links`. Allocated separately, as in `Link`.
     private let recent: UnsafeMutablePointer<(key: Int, link: Unmanaged<Link>)?>
     private static let recentCount = 1024
     /// What a buffer of an idle link may keep: its part of 512 KiB. Nil while that is no less than it keeps anyway.
@@ -287,7 +287,7 @@ final class LinkTable {
         min(rules.nextDeadline, patientUntil, wakesForStalls ? stalls.nextDeadline : .distantFuture)
     }
 
-    /// Follows the members: new ones are called, those that are gone are let go.
+    /// Follows the member list: new members are dialed, and links to removed ones are closed.
     func adopt(_ topology: Topology) {
         if exchange(&self.topology, with: topology)?.peers != topology.peers {
             let share = max(4096, (512 << 10) / max(1, topology.peers.count))
@@ -304,7 +304,7 @@ final class LinkTable {
 
     private func suspect(_ peer: PeerNumber) { owner.shared.control.post(.suspect(peer)) }
 
-    /// Calls members to which there is no connection.
+    /// Dials members to which there is no connection.
     func connect(_ now: Instant) {
         if stalls.nextDeadline <= now { for peer in stalls.check(now: now) { suspect(peer) } }
         guard rules.nextDeadline <= now else { return }
@@ -328,7 +328,7 @@ final class LinkTable {
         }
     }
 
-    /// The other side of a connection has said who it is.
+    /// Handles the peer's hello.
     fileprivate func greet(_ link: Link, _ hello: Hello) {
         if let changes = rules.greeted(link.number, by: hello) {
             tell(changes)
@@ -347,7 +347,7 @@ final class LinkTable {
         owner.shared.control.post(.log(.refusedByNode(name: peer.name, address: "\(peer.cluster)")))
     }
 
-    /// Takes a connection that a member opened; `bytes` came behind its `hello`.
+    /// Takes a connection that a member opened; `bytes` arrived after its `hello`.
     func accept(
         _ descriptor: Int32,
         peer: PeerNumber,
@@ -428,8 +428,8 @@ final class LinkTable {
         }
     }
 
-    /// Puts a frame on its way; it leaves with `flush`. A frame for a link that is gone is dropped: whoever needs its
-    /// answer hears of the link's end.
+    /// Queues a frame until `flush`. A frame for a closed link is dropped, and the requester is notified of the close
+    /// instead of getting a response.
     func send(_ bytes: UnsafeRawBufferPointer, to target: Turn.Target, isUrgent: Bool) {
         // Each kind of target has its own indexes. Comparing keys saves a call into the module of `Turn.Target`.
         let (index, key): (Int, Int) =
@@ -476,7 +476,7 @@ final class LinkTable {
         recent.update(repeating: nil, count: Self.recentCount)
     }
 
-    /// Puts all frames of a turn on their way.
+    /// Queues all frames of a turn.
     func send(_ turn: borrowing Turn) {
         for send in turn.sends {
             if case .link(let number) = send.target, number & GatewayLink.peerBit != 0 { continue }
@@ -509,7 +509,7 @@ final class LinkTable {
 
     /// One send for each link that has something.
     func flush() {
-        // Where all that waited leaves anyway, nobody need wake up for it.
+        // If all delayed frames go out with this flush anyway, their timer is cancelled.
         if patientUntil != .distantFuture, patientUntil <= owner.loop.now.instant || patient.allSatisfy(\.isDirty) {
             patientUntil = .distantFuture
             for link in patient {
@@ -520,7 +520,7 @@ final class LinkTable {
         }
         guard !dirty.isEmpty else { return }
         dirty.empty { link in
-            // In this order: one that fails is kept among the departed.
+            // `isDirty` is cleared last, so that `departed` keeps a link alive whose flush closes it.
             link.flush()
             link.isDirty = false
         }
@@ -531,12 +531,12 @@ final class LinkTable {
     /// Whether a link has something to send.
     var hasOutput: Bool { !dirty.isEmpty }
 
-    /// Ends the connections on which answers to other nodes are about to leave, unsent: they may be outdated.
+    /// Closes the connections with unsent responses to other nodes, because those may be stale.
     func abandonAnswers() {
         for link in dirty.all where rules.carriesAnswers(link.number) { close(link) }
     }
 
-    /// Goes over to the key in use, and ends connections whose other side shows only one that is not trusted any more.
+    /// Switches to the active key, and closes the connections whose peer uses a key that was removed.
     func adopt(_ ring: KeyRing) {
         for link in Array(links.values) {
             guard let encryption = link.encryption else { continue }
@@ -549,7 +549,7 @@ final class LinkTable {
         }
     }
 
-    /// Calls all members anew, for this node says something else of itself.
+    /// Redials all members, because this node's hello has a new generation.
     func callAgain() {
         close(rules.outgoingLinks)
         rules.callSoon(now: owner.loop.now.instant)

@@ -6,7 +6,7 @@ import Synchronization
 final class ListenerGroup {
     /// How long accepting pauses where descriptors or memory ran out.
     static let acceptPauseMilliseconds: UInt64 = 100
-    /// How often at most the log says so.
+    /// The minimum interval between log lines about such a pause.
     static let acceptLogMilliseconds: UInt64 = 10_000
 
     private let loop: EventLoop
@@ -49,8 +49,8 @@ final class ListenerGroup {
         }
     }
 
-    /// Out of descriptors or memory: the queues wait in the kernel for a while. All of them, or whichever is watched
-    /// would wake the loop again at once.
+    /// Leaves new connections in the kernel's queues for a while, when descriptors or memory have run out. All
+    /// listeners pause, because any that stayed registered would wake the loop again at once.
     private func pauseAccepting(_ reason: String) {
         shared.counters.acceptPauses.add(1, ordering: .relaxed)
         let now = loop.now.instant

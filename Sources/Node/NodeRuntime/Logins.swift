@@ -6,7 +6,7 @@ import Synchronization
 
 /// Compares passwords for all workers, on a thread of its own.
 final class Logins: Sendable {
-    /// How much the thread stands back behind those that serve, as `nice` has it.
+    /// The thread's `nice` value, which gives the serving threads priority.
     private static let niceness: Int32 = 10
 
     private let desk: Mutex<LoginDesk>
@@ -21,7 +21,7 @@ final class Logins: Sendable {
 
     func adopt(_ users: Users) { desk.withLock { $0.adopt(users) } }
 
-    /// Answers at once where that needs no comparison; else the worker that the attempt is of hears of it.
+    /// Decides at once if no password comparison is needed. Otherwise the attempt's worker gets the result later.
     func submit(_ attempt: LoginAttempt) -> LoginDesk.LoginDecision {
         let decision = desk.withLock { $0.submit(attempt, now: SystemClock.monotonic()) }
         if decision == .waits { waker.wake() }

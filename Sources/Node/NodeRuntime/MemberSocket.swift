@@ -1,11 +1,11 @@
 import ClusterCore
 import Reactor
 
-/// What all TCP connections between nodes have in common.
+/// Socket options for all TCP connections between nodes.
 ///
-/// A network cut ends them while it lasts, and when it is over a member is reached within one attempt (`LinkRules` gives
-/// those of links less time). Left to itself the kernel would send again at growing pauses, and find the way open as long
-/// after the cut as the cut had lasted.
+/// Connections time out during a partition, so a member is reached within one connect attempt after it heals
+/// (`LinkRules` uses a shorter timeout for links). With the kernel's exponential backoff alone, recovery could take as
+/// long as the partition had lasted.
 enum MemberSocket {
     /// How long one attempt to connect may take; the next follows at once.
     static let attemptMilliseconds: Int32 = 1000
@@ -22,7 +22,7 @@ enum MemberSocket {
         return Socket.send(descriptor, from: &output)
     }
 
-    /// To be called on a connection that works, whoever opened it.
+    /// Call it on every established connection, incoming or outgoing.
     static func prepare(_ descriptor: Int32) throws(SystemError) {
         try Socket.setNoDelay(descriptor)
         try Socket.setKeepAlive(descriptor, idleSeconds: 5, intervalSeconds: 2, probesMax: 3)

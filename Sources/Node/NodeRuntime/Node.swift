@@ -13,10 +13,10 @@ import Synchronization
 package protocol NodeObserver: AnyObject, Sendable {
     func log(_ event: NodeEvent)
     func clientsOpened()
-    /// Reads the settings again, on another thread, and all files that they name. Nil: something cannot be used, so nothing
-    /// changes; the log says why.
+    /// Reloads the settings and all files that they name, on another thread. If any is invalid, the error is logged,
+    /// nothing changes and `done` gets nil.
     func reload(_ done: @escaping @Sendable (LiveSettings?) -> Void)
-    /// Another member asks the admin port for this; any thread may answer.
+    /// Handles another member's admin request. Any thread may call `done`.
     func answer(_ target: String, done: @escaping @Sendable (PeerAnswer) -> Void)
     /// An orderly end has begun.
     func stopping()
@@ -30,7 +30,7 @@ package protocol NodeObserver: AnyObject, Sendable {
     func endsAtOnce()
 }
 
-/// What is worth a line in the log.
+/// An event to be logged.
 package enum NodeEvent: Sendable {
     case control(ControlEvent)
     case drainRefused(String)
@@ -38,9 +38,9 @@ package enum NodeEvent: Sendable {
     case acceptPaused(String)
     /// Fewer descriptors may be open than the allowed connections need.
     case fewDescriptors(limit: Int, wanted: Int)
-    /// Somebody who is no member of the cluster, or has other keys, sent packets or called.
+    /// Packets or a connection came from a host that is not a member, or has other keys.
     case refused(String, from: String)
-    /// Clients gave a wrong name or password; so many since the last line.
+    /// Clients gave a wrong name or password. The count is since the last log line.
     case loginsRefused(count: Int, last: String)
     /// A member is called through this relay from now on; directly if it is nil.
     case pathChanged(name: String, relay: String?)
@@ -296,7 +296,7 @@ package final class Node: Restartable {
 
     // MARK: - For administrators
 
-    /// What the control plane says, on its thread; nil where the node has ended.
+    /// Queries the control plane on its thread; nil if the node has ended.
     private func look<Answer: Sendable>(
         _ body: @escaping @Sendable (inout ControlPlane, Now) -> Answer
     ) async -> Answer? {
@@ -311,7 +311,7 @@ package final class Node: Restartable {
         await look { $0.snapshot(now: $1) } ?? outcome.state.withLock { $0.last }
     }
 
-    /// The same with how the cluster stands at that very moment, which a node that has ended does not say.
+    /// The snapshot and the cluster's health at the same moment. A node that has ended reports no health.
     package func judgedSnapshot() async -> (snapshot: ClusterSnapshot?, condition: ClusterCondition?) {
         let gaveUpAt = shared.workers.compactMap { $0.counters.loadLatencies().gaveUpAt }.max()
         return await look { ($0.snapshot(now: $1), $0.condition(now: $1, gaveUpAt: gaveUpAt)) } ?? (
@@ -319,10 +319,10 @@ package final class Node: Restartable {
         )
     }
 
-    /// By name, without a look at any slice; none where the node has ended.
+    /// The members, sorted by name, without scanning the slices; empty if the node has ended.
     package func members() async -> [MemberView] { await look { $0.memberViews($1) } ?? [] }
 
-    /// Where a key lives, as nodes know it (`StoredKey`); nil where the node has ended.
+    /// The placement of a key in its stored form (`StoredKey`); nil if the node has ended.
     package func placement(of key: [UInt8]) async -> KeyPlacement? {
         await look { plane, _ in plane.placement(of: key) }
     }
@@ -337,21 +337,21 @@ package final class Node: Restartable {
         await look { $0.outcomeOfForming(now: $1) } ?? .refused(.nodeStopped)
     }
 
-    /// Serves a client of this process on a socket that does not block, with all rights to a tenant's keys or to nobody's, and
-    /// beyond the limit of connections. The socket is the node's from now on.
+    /// Serves an in-process client, with all rights to the keys of a tenant, or to those without one. The connection
+    /// limit does not apply. The node takes ownership of the socket, which must be non-blocking.
     package func serve(_ descriptor: Int32, administrating tenant: String?) {
         shared.connections.add(1, ordering: .relaxed)
         shared.workers[0].connections.add(1, ordering: .relaxed)
         shared.workers[0].post(.client(ArrivingClient(descriptor: descriptor, way: .administrator(tenant: tenant))))
     }
 
-    /// From now on these hold.
+    /// Applies reloaded settings.
     package func adopt(_ settings: LiveSettings) {
         shared.adopt(settings)
         _ = post(.settings(settings))
     }
 
-    /// What another member's admin port answers; nil where there is no such member, `.some(nil)` where it is silent.
+    /// Sends an admin request to a member. Nil if there is no such member, `.some(nil)` if it does not respond.
     package func ask(node: String, _ target: String) async -> PeerAnswer?? {
         await withCheckedContinuation { continuation in
             let isPosted = post(.inquire(node: node, target: target) { continuation.resume(returning: $0) })
@@ -359,7 +359,7 @@ package final class Node: Restartable {
         }
     }
 
-    /// Carries an operator's order to a member.
+    /// Sends an operator's request to a member.
     package func order(_ order: NodeOrder, node: String, by caller: String) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.order(order, node: node, by: caller) { continuation.resume(returning: $0) })
@@ -399,7 +399,7 @@ package final class Node: Restartable {
         }
     }
 
-    /// Has removals from the ring wait no longer, on all members that can be reached; tells nobody once it has stopped.
+    /// Ends the rebalance pause on all reachable members. A node that has stopped notifies none.
     package func resumeRebalancing() async -> RebalanceResumption {
         await withCheckedContinuation { continuation in
             let isPosted = post(.resumeRebalancing { continuation.resume(returning: $0) })

@@ -6,7 +6,7 @@ import Reactor
 import Synchronization
 import TLS
 
-/// Statistics of a node for whoever shows them.
+/// A snapshot of a node's statistics, for reports and metrics.
 package struct NodeStatistics: Sendable {
     package var process: ProcessFacts
     package var commands: CommandCounters
@@ -18,14 +18,14 @@ package struct NodeStatistics: Sendable {
     package var relays: RelayRegister.Statistics
     /// The budget of all workers for client connections.
     package var clientBufferBytesMax: Int
-    /// What each tenant's clients asked for, and what its items take, by name.
+    /// Each tenant's command counters and store usage, by name.
     package var tenants: [(name: String, commands: CommandCounters, share: TenantShare)]
-    /// Handshakes of TLS clients that were done, and connections that ended before.
+    /// Completed TLS handshakes of clients, and connections that closed during theirs.
     package var handshakes: UInt64
     package var handshakesFailed: UInt64
     /// Until when the certificate is valid, in Unix seconds; nil where nobody connects by TLS.
     package var certificateExpiresAt: Int64?
-    /// Turns whose answers were dropped because the node had slept beyond its lease.
+    /// Iterations whose replies were discarded because the node had paused beyond its lease.
     package var staleTurns: UInt64
     /// Times that frames left a busy worker at a limit of `LinkCork`.
     package var linkCorkLimits: UInt64
@@ -116,7 +116,7 @@ extension SharedState {
     /// The requests that workers have sampled since the last call.
     package func takeSamples() -> [RequestSamples] { workers.flatMap { $0.counters.takeSamples() } }
 
-    /// What passed between this node and each of these members.
+    /// The statistics of the traffic with each of these members.
     package func statistics(of peers: [PeerNumber]) -> [PeerStatistics] {
         var sums = peers.map { _ in PeerStatistics() }
         shards?.withEach { for (place, peer) in peers.enumerated() { sums[place].add($0.statistics(of: peer)) } }

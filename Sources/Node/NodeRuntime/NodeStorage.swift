@@ -12,11 +12,11 @@ package protocol NodeStorage: AnyObject, Sendable {
     func keep(_ memory: ClusterMemory)
     /// Stores the data directory's version, in order with the writes of the cluster log. If that fails, later writes wait for it.
     func store(_ version: ClusterVersion)
-    /// Writes the cluster keys to disk, and says whether they are there; from any thread.
+    /// Writes the cluster keys to disk. Any thread may call `done`, with true on success.
     func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void)
-    /// Brings a write of the cluster log to disk, after those before it, and says whether it is there; from any thread.
+    /// Persists a write of the cluster log after the earlier ones. Any thread may call `done`, with true on success.
     func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void)
-    /// Puts this in the place of the cluster log on disk, and says whether it is there.
+    /// Replaces the cluster log on disk, and calls `done` with true on success.
     func replaceLog(by stored: StoredLog, done: @escaping @Sendable (Bool) -> Void)
     /// Draws the node's next generation, and calls back when it is on disk.
     func beginGeneration(done: @escaping @Sendable (UInt64) -> Void)

@@ -2,12 +2,12 @@ import ClusterCore
 import Reactor
 import Synchronization
 
-/// The open connections of a worker's clients, for `stats conns`: any thread may ask.
+/// A worker's open client connections, for `stats conns`. Any thread may read them.
 ///
-/// A worker adds and removes its own, before anybody else can have their descriptors again; so what is in the list can be
-/// asked for its addresses under the lock.
+/// A worker removes a connection before its descriptor can be reused, so the addresses of a listed descriptor can
+/// safely be queried under the lock.
 final class OpenConnections: Sendable {
-    /// When a client last said something, in nanoseconds of the monotonic clock. Written at every read.
+    /// When a client last sent something, in nanoseconds of the monotonic clock. Written at every read.
     final class Activity: Sendable {
         let at: Atomic<UInt64>
         /// The connection comes from this host, by a unix socket, and has no address.

@@ -81,7 +81,7 @@ final class PeerAcceptor {
         greetings[ObjectIdentifier(greeting)] = nil
     }
 
-    /// A connection has said who calls. `rest` came behind the first frame.
+    /// Handles a connection's hello. `rest` is the bytes after it.
     fileprivate func greeted(
         _ greeting: Greeting,
         _ caller: Hello,
@@ -143,7 +143,7 @@ final class PeerAcceptor {
     }
 }
 
-/// A connection from somebody who has not said who it is; it may be a stranger's.
+/// An incoming connection that has not sent its hello yet, and so is untrusted.
 private final class Greeting: EventHandler {
     static let bytesMax = 256 * 1024
 

@@ -106,7 +106,7 @@ final class ReplicationLoop: LinkOwner {
                 links.callAgain()
             }
         case .link(let descriptor, let peer, let caller, let bytes, let encryption):
-            // What is meant for a connection that this one displaces is lost with that.
+            // Deliver first, so that frames for a connection that this one replaces are dropped with it.
             deliver()
             links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, encryption: encryption)
         case .keys(let ring): links.adopt(ring)

@@ -9,7 +9,7 @@ import Synchronization
 final class ReplicationPort: Sendable {
     enum Message: Sendable {
         case command(ReplicationCommand)
-        /// A connection that a member's replication thread opened; the bytes came behind its first frame.
+        /// A connection that a member's replication thread opened; the bytes arrived after its first frame.
         case link(Int32, PeerNumber, Hello, [UInt8], EncryptedConnection.Handed?)
         case keys(KeyRing)
         /// See `PathFinder.relays`.

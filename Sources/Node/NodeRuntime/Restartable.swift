@@ -6,7 +6,7 @@ package protocol Restartable: AnyObject, Sendable {
     func restartFacts() async -> RestartFacts?
     /// What `restart` would answer.
     func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) async -> String?
-    /// Begins a hot restart; returns why not. The arguments are those of `ControlPlane.restartObstacle`.
+    /// Begins a hot restart, or returns why it cannot. The arguments are those of `ControlPlane.restartObstacle`.
     func restart(keepsStore: Bool, mayLoseItems: Bool) async -> String?
     /// Stops in order, without a drain.
     func stopByHandoff()

@@ -17,7 +17,7 @@ package struct LiveSettings: Sendable {
     package var control = ChangeableSettings()
     /// Who may use the cache. Nil: there is no users file.
     package var users: Users?
-    /// What clients are shown that connect by TLS; there is one where a place is `secured`.
+    /// The certificates presented to TLS clients; set if any listener is `secured`.
     package var certificates: TLSContext?
     /// Links from gateways at a time, unless the limit on open files allows fewer.
     package var gatewayLinksMax = 16_384
@@ -50,7 +50,7 @@ package struct RuntimeConfiguration: Sendable {
     package var disk: DiskConfiguration?
     /// Whether the disk tier may use Linux AIO.
     package var allowsAIO = true
-    /// What holds at first.
+    /// The initial values of the reloadable settings.
     package var live: LiveSettings
     package var verbosity: Int
     package var onStop: NodeLifecycle.StopAction
@@ -62,7 +62,7 @@ package struct RuntimeConfiguration: Sendable {
     package var remembered: [Endpoint]
     package var randomSeed: UInt64
     package var gossip: GossipTransport
-    /// The cluster keys; nil where nodes talk in the clear.
+    /// The cluster keys; nil if cluster traffic is unencrypted.
     package var keyRing: KeyRing?
     /// Only `stats settings` uses these two.
     package var backlog = 1024

@@ -13,7 +13,7 @@ struct RuntimeCounters: ~Copyable, Sendable {
     let staleTurns = Atomic<UInt64>(0)
     /// A gateway's connections that nodes closed before their hello.
     let refusalsByNodes = Atomic<UInt64>(0)
-    /// Handshakes of clients that were done, and connections to the TLS port that ended before.
+    /// Completed TLS handshakes of clients, and connections that closed during theirs.
     let handshakes = Atomic<UInt64>(0)
     let handshakesFailed = Atomic<UInt64>(0)
 }

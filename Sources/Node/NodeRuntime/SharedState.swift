@@ -26,13 +26,13 @@ package final class SharedState: Sendable {
     let clock = SharedClock(SystemClock.read())
     /// Client connections that are open.
     let connections = Atomic<Int>(0)
-    /// How many there may be.
+    /// The limit on `connections`.
     let connectionsMax: Atomic<Int>
     /// The cluster's setting, which may differ from this node's.
     let replicas: Atomic<Int>
     /// After how many seconds of silence a client is disconnected; 0 is never.
     let idleTimeoutSeconds: Atomic<Int>
-    /// When the control loop last turned, for `/livez`.
+    /// When the control loop last ran, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
     let counters = RuntimeCounters()
     /// Of the control and replication threads.
@@ -48,7 +48,7 @@ package final class SharedState: Sendable {
     /// A gateway's `latencies` and `falseMissCount` at its last report.
     private let reported = Mutex((latencies: Latencies(), falseMisses: 0 as UInt64, refusals: 0 as UInt64))
 
-    /// What clients are let in by.
+    /// What authenticates clients.
     private struct Access {
         var users: Users?
         var certificates: TLSContext?
@@ -56,7 +56,7 @@ package final class SharedState: Sendable {
         var refusedLogins: RefusedLogins?
     }
 
-    /// Logins that were refused since the log told of some.
+    /// Logins refused since the last log line about them.
     struct RefusedLogins {
         var count = 0
         /// Where the last one came from; nil: from this host.
@@ -66,9 +66,9 @@ package final class SharedState: Sendable {
     private struct EncryptionState {
         var ring: KeyRing?
         var metrics = EncryptionMetrics()
-        /// What a log line was written about.
+        /// Refusals that were already logged or queued for the log.
         var said: Set<Refusal> = []
-        /// Refusals that the control loop has to tell of.
+        /// Refusals that the control loop has yet to log.
         var unsaid: [Refusal] = []
     }
 
@@ -78,7 +78,7 @@ package final class SharedState: Sendable {
         var address: IPAddress
     }
 
-    /// Of so many addresses and causes at most the log says that they were refused.
+    /// The most distinct pairs of address and cause whose refusal is logged.
     static let refusalsSaidMax = 256
 
     /// The worker that sends a request's result. For a forwarded request, it owns the connection to the sender.
@@ -140,7 +140,7 @@ package final class SharedState: Sendable {
         workers.reduce(count(backgroundTraffic)) { $0 &+ count($1.traffic) }
     }
 
-    /// What a gateway has to tell a node since the last call, which is on the same thread.
+    /// A gateway's report to a node, for the time since the last call. Always call it on the same thread.
     func takeGatewayReport() -> GatewayReport? {
         let present = (latencies: latencies, falseMisses: falseMissCount, refusals: refusedConnectionCount)
         let before = reported.withLock { exchange(&$0, with: present) }
@@ -154,7 +154,7 @@ package final class SharedState: Sendable {
         return report == GatewayReport() ? nil : report
     }
 
-    /// Whether every loop has turned lately. The control and replication loops have timers; a worker that has
+    /// Whether every loop has run lately. The control and replication loops have timers; a worker that has
     /// nothing to do sleeps, so it is woken and asked again.
     package func isLively() async -> Bool {
         let began = SystemClock.monotonic()
@@ -174,13 +174,13 @@ package final class SharedState: Sendable {
 
     // MARK: - Clients
 
-    /// What new TLS clients are shown.
+    /// The certificates presented to new TLS clients.
     package var certificates: TLSContext? { access.withLock { $0.certificates } }
 
     /// The users file as it was read last.
     package var users: Users? { access.withLock { $0.users } }
 
-    /// From now on these hold.
+    /// Applies reloaded settings.
     func adopt(_ settings: LiveSettings) {
         connectionsMax.store(settings.connectionsMax, ordering: .relaxed)
         idleTimeoutSeconds.store(settings.idleTimeoutSeconds, ordering: .relaxed)
@@ -197,7 +197,7 @@ package final class SharedState: Sendable {
     func reload(for requester: UInt64?, by read: (@escaping @Sendable (LiveSettings?) -> Void) -> Void) {
         read { [self] settings in
             if let settings {
-                // Before anybody is told that they were read.
+                // Apply them before the reload is reported as done.
                 adopt(settings)
                 control.post(.settings(settings))
             }
@@ -207,7 +207,7 @@ package final class SharedState: Sendable {
         }
     }
 
-    /// New connections are shown these certificates; open ones go on.
+    /// Uses these certificates for new connections. Open ones are not affected.
     private func adopt(_ certificates: TLSContext) {
         access.withLock {
             $0.certificates = certificates
@@ -218,7 +218,7 @@ package final class SharedState: Sendable {
     /// When these were read; nil where nobody connects by TLS.
     var certificatesReadAt: Instant? { access.withLock { $0.certificates == nil ? nil : $0.certificatesReadAt } }
 
-    /// Follows a new users file; clients that it does not admit any more are let go.
+    /// Applies a new users file, and disconnects the clients that it no longer admits.
     private func adopt(_ users: Users) {
         access.withLock { $0.users = users }
         logins?.adopt(users)
@@ -258,18 +258,18 @@ package final class SharedState: Sendable {
         )
     }
 
-    /// New connections rest on these keys, and old ones go over to them.
+    /// Uses these keys for new connections, and switches open ones to them.
     func adopt(_ ring: KeyRing) {
         encryption.withLock { $0.ring = ring }
         for worker in workers { worker.post(.keys(ring)) }
         if shards != nil { replication.post(.keys(ring)) }
     }
 
-    /// Counts somebody who was refused; the log says it once.
+    /// Counts a refused connection. Each pair of address and cause is logged once, for datagrams too.
     func refused(_ cause: EncryptionRefusal, at endpoint: Endpoint, isDatagram: Bool = false) {
         encryption.withLock { state in
             if !isDatagram { state.metrics.connectionsRefused[cause, default: 0] += 1 }
-            // These come about among members as well, when one has restarted or packets overtake each other.
+            // These also occur between members, after a restart or when packets are reordered.
             if cause == .replayed || cause == .outdated { return }
             let refusal = Refusal(cause: cause, address: endpoint.address)
             if state.said.count < Self.refusalsSaidMax, state.said.insert(refusal).inserted {
@@ -278,7 +278,7 @@ package final class SharedState: Sendable {
         }
     }
 
-    /// What the log has not said yet.
+    /// Removes and returns the refusals that have yet to be logged.
     func takeUnsaid() -> [Refusal] {
         encryption.withLock { state in
             defer { state.unsaid = [] }
@@ -297,10 +297,10 @@ package final class SharedState: Sendable {
     package var encryptionMetrics: EncryptionMetrics? { encryption.withLock { $0.ring == nil ? nil : $0.metrics } }
 }
 
-/// What became of encrypted packets and connections.
+/// Counters of encrypted packets and connections.
 package struct EncryptionMetrics: Sendable {
     package var gossip = EncryptionStatistics()
-    /// Starts of other nodes with which this one exchanges packets.
+    /// Gossip sessions: one for each start of another node with which this one exchanges packets.
     package var sessions = 0
     /// Connections between nodes that were refused, by cause.
     package var connectionsRefused: [EncryptionRefusal: UInt64] = [:]
@@ -311,14 +311,14 @@ final class WorkerPort: Sendable {
     enum Message: Sendable {
         /// A client's connection.
         case client(ArrivingClient)
-        /// What became of a login: who it is, or nil.
+        /// The result of a login; nil if it was refused.
         case login(UInt64, Credential?)
-        /// What became of the wish to read certificates again.
+        /// The result of a client's request to reload the certificates.
         case refreshed(UInt64, isDone: Bool)
         case users(Users)
-        /// A connection of the data lane that a member's worker opened; the bytes came behind its first frame.
+        /// A connection of the data lane that a member's worker opened; the bytes arrived after its first frame.
         case link(Int32, PeerNumber, Hello, [UInt8], EncryptedConnection.Handed?)
-        /// Connections go over to these keys.
+        /// Connections switch to these keys.
         case keys(KeyRing)
         /// See `PathFinder.relays`.
         case relays([NodeID: NodeID])
@@ -329,7 +329,7 @@ final class WorkerPort: Sendable {
         case resetCounters(tenant: UInt32)
         /// No new clients; open connections close when they are idle.
         case drainClients
-        /// Say so when nothing is under way any more that this worker answered before.
+        /// Post `confirmed` once no reply from before this message is still to be sent.
         case confirm
         /// The node has another generation from now on.
         case begin(generation: UInt64)
@@ -380,14 +380,14 @@ final class CounterSlot: Sendable {
     private let latencies = Mutex(Latencies())
     private let samples = Mutex<[RequestSamples]>([])
     private let buffers = Mutex(BufferStatistics())
-    /// Seconds of samples that wait to be taken; the oldest goes.
+    /// How many seconds of samples are queued at most. The oldest are dropped.
     private static let samplesMax = 16
 
     func store(_ counters: CommandCounters) {
         value.withLock { $0 = counters }
     }
 
-    /// Of all clients; what tenants asked for may be a second old.
+    /// The counters of all clients. The tenants' part may be a second old.
     func load() -> CommandCounters {
         var sum = value.withLock { $0 }
         tenants.withLock { for counters in $0.values { sum.add(counters) } }
@@ -417,7 +417,7 @@ final class CounterSlot: Sendable {
 
     func takeSamples() -> [RequestSamples] { samples.withLock { exchange(&$0, with: []) } }
 
-    /// What tenants asked for, by number.
+    /// Stores the command counters by tenant number.
     func store(tenants counters: [UInt32: CommandCounters]) {
         tenants.withLock { $0 = counters }
     }

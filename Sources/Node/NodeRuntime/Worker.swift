@@ -10,19 +10,19 @@ import Synchronization
 
 /// A worker thread: an event loop with its share of the clients, one link to every member, and the data plane.
 final class Worker: LinkOwner, ValueSender, ClosureProbe {
-    /// How often connections are looked at that are silent.
+    /// How often idle connections are checked.
     static let sweepMilliseconds: UInt64 = 1000
-    /// How often a busy worker tells its latencies: rates over a second or two are made of them.
+    /// How often a busy worker publishes its latencies, from which rates over a second or two are computed.
     static let tellMilliseconds: UInt64 = 20
-    /// After how many seconds of silence a connection gives back what only a busy one needs.
+    /// After how many idle seconds a connection frees its spare memory.
     static let trimSeconds: UInt64 = 10
-    /// How long a client may take to say who it is, where it must, and to shake hands where it speaks TLS.
+    /// How long a client may take for its TLS handshake and its login, where those are required.
     static let loginSeconds: UInt64 = 10
     /// The same including the time that its handshake waits for this node.
     static let queuedLoginSecondsMax: UInt64 = 60
-    /// How many TLS clients go on with their handshake in a turn: each step may take a millisecond, for which all others wait.
+    /// TLS handshake steps per iteration. Each may take a millisecond, and delays all other clients.
     static let handshakesPerTurnMax = 2
-    /// Bytes of requests that are gathered before they are executed: what is read stays in the nearest caches.
+    /// Bytes of requests that are batched before execution; few enough to stay in the nearest CPU caches.
     static let gatheredBytesMax = 16 * 1024
 
     let index: UInt16
@@ -30,14 +30,13 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     let shared: SharedState
     private let port: WorkerPort
     private(set) var hello: Hello
-    /// In memory of their own, as in `ClientSession.Storage`.
+    /// Allocated separately, as in `ClientSession.Storage`.
     private let plane: UnsafeMutablePointer<DataPlane>
     private let room: UnsafeMutablePointer<Turn>
     private let clock: UnsafeMutablePointer<WorkerClock>
-    /// What connections without a rest of earlier input read into, one behind the other as long as requests are
-    /// gathered.
+    /// The shared read buffer of connections without leftover input. Reads are appended while requests are batched.
     let input: UnsafeMutablePointer<ByteBuffer>
-    /// What TLS clients sent, on its way to be opened.
+    /// Input of TLS clients before it is decrypted.
     let encryptedInput: UnsafeMutablePointer<ByteBuffer>
     /// Steps of handshakes that this turn still has time for.
     var handshakesLeft = Worker.handshakesPerTurnMax
@@ -47,23 +46,23 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private var gateways: GatewayConnections?
     /// Nil without a disk tier.
     private let disk: DiskReader?
-    /// All open connections; each knows its place.
+    /// All open connections; each stores its index.
     private var connections: [ClientConnection] = []
-    /// Connections that are closed, as long as lists may name them: some of those last into the next turn.
+    /// Keeps closed connections alive while the lists may refer to them, which can be until the next iteration.
     private var departed: [ClientConnection] = []
-    /// Connections that have something to send, or to be looked at.
+    /// Connections to flush or check at the end of this iteration.
     private let touched = ConnectionList<ClientConnection>()
-    /// Connections that go on in the next turn: their share of this one is used up.
+    /// Connections that have used up their share of this iteration, and continue in the next.
     private let unfinished = ConnectionList<ClientConnection>()
     private let resumed = ConnectionList<ClientConnection>()
-    /// Connections whose answers wait for more, and when the first must leave (`ClientSession.cork`).
+    /// Connections whose replies are held back for batching, and the earliest deadline (`ClientSession.cork`).
     private let corked = ConnectionList<ClientConnection>()
     private var uncorkAt = Instant.distantFuture
     private var linkCork = LinkCork()
     private var sweepAt = Instant(nanoseconds: 0)
     private var tellAt = Instant(nanoseconds: 0)
     private var messages: [WorkerPort.Message] = []
-    /// Answers of this turn that are being given out.
+    /// This iteration's results while they are being delivered.
     private var completions: [Turn.Completion] = []
     /// This thread's copy of the life cycle's decision to drain clients; only `drainClients` sets it.
     private var isDraining = false
@@ -210,7 +209,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         plane.pointee.executeGathered(&turn.pointee)
     }
 
-    // MARK: - The turn
+    // MARK: - Iterations
 
     /// After each batch of events: messages, timers, then everything that is to be sent, one call a socket.
     private func advance() -> Instant {
@@ -226,7 +225,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             connection.goesOn = false
             connection.goOn(self)
         }
-        // What they have read is answered in this turn: nobody looks at them again before they say more.
+        // Execute their requests in this iteration, because they get no other event until they send more.
         executeGathered()
         disk?.finishReads(now: began) { id, bytes in
             plane.pointee.finishDiskRead(id, bytes, &turn.pointee)
@@ -308,7 +307,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
     }
 
-    /// Sends what there is for other nodes, unless it is to wait for the next turn; returns whether it does.
+    /// Sends the frames for other nodes. Returns true if they are corked until the next iteration instead.
     private func flushLinks(began: Instant, isUrgent: Bool) -> Bool {
         let bytes = links.urgentBytes
         let now = bytes > 0 ? loop.readMonotonicClock() : began
@@ -321,7 +320,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         return false
     }
 
-    /// Whether what this turn has answered must not leave.
+    /// Whether this iteration's replies may be stale, and so must not be sent.
     private func areAnswersOutdated(since began: Instant) -> Bool {
         let permittedUntil = exchange(&room.pointee.permittedUntil, with: .distantFuture)
         let usedLease = exchange(&room.pointee.usedLease, with: false)
@@ -349,7 +348,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .refreshed(let id, let isDone): plane.pointee.finishRefresh(id, isDone: isDone)
         case .users(let users): adopt(users)
         case .link(let descriptor, let peer, let caller, let bytes, let encryption):
-            // What is meant for a connection that this one displaces is lost with that.
+            // Deliver first, so that frames for a connection that this one replaces are dropped with it.
             deliver()
             links.accept(descriptor, peer: peer, hello: caller, bytes: bytes, encryption: encryption)
         case .keys(let ring): links.adopt(ring)
@@ -394,7 +393,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// Carries out what the data plane and the shards want done.
+    /// Carries out the effects of the data plane and the shards.
     private func deliver() {
         while !room.pointee.isEmpty {
             links.send(room.pointee)
@@ -549,7 +548,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// Lets those go that the users file does not admit any more, as soon as they have their answers.
+    /// Disconnects the clients that the users file no longer admits, once they have their replies.
     private func adopt(_ users: Users) {
         plane.pointee.adopt(users)
         for connection in connections where !plane.pointee.mayStay(connection.session) {
@@ -558,7 +557,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// A client has shown a certificate, or none.
+    /// A client has completed its TLS handshake, with or without a certificate.
     func shookHands(_ connection: ClientConnection, certificate name: String?) {
         shared.counters.handshakes.add(1, ordering: .relaxed)
         if let name { plane.pointee.open(connection.session, certificate: name) }
@@ -566,7 +565,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
     func noteFailedHandshake() { shared.counters.handshakesFailed.add(1, ordering: .relaxed) }
 
-    /// Does what clients wait for that is no matter of the store.
+    /// Starts the logins and certificate reloads that clients wait for.
     private func run(_ jobs: [BackgroundJob]) {
         for job in jobs {
             switch job {
@@ -585,7 +584,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// One connection less.
+    /// Decrements the connection counts.
     private func left() {
         shared.connections.subtract(1, ordering: .relaxed)
         port.connections.subtract(1, ordering: .relaxed)
@@ -616,7 +615,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         _ after: UnsafeRawBufferPointer,
         to session: ClientSession
     ) -> Int {
-        // What the lease no longer covers must not leave; the end of the turn sees to the rest. A gateway needs no lease.
+        // Without a valid lease, the reply is left to the check at the end of the iteration. Gateways need no lease.
         guard
             hello.lane == .gateway
                 || loop.readMonotonicClock().nanoseconds < shared.leaseUntil.load(ordering: .acquiring),
@@ -671,7 +670,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// Looks at all connections: who has been silent for too long, and who has been idle for a while.
+    /// Closes the connections that have timed out, and trims the idle ones.
     private func sweep(_ now: Instant) {
         let idleSeconds = UInt64(shared.idleTimeoutSeconds.load(ordering: .relaxed))
         let isTimed = idleSeconds > 0
@@ -679,7 +678,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         port.counters.store(tenants: plane.pointee.tenantCounters)
         port.counters.store(plane.pointee.latencyStatistics)
         port.counters.store(plane.pointee.drainSamples(now: now))
-        // Backwards, since whoever is closed makes place for the last one.
+        // Backwards, because the last connection takes the index of one that is closed.
         for index in connections.indices.reversed() {
             let connection = connections[index]
             connection.trimInput(silentSince: before(1))

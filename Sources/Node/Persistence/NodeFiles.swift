@@ -15,7 +15,7 @@ package final class NodeFiles: NodeStorage {
     private let logger: Logger
     /// Saving waits for the disk, which the control thread, and with it the serving lease, must not.
     private let disk = RetryingQueue(label: "henge.identity")
-    /// The cluster log waits for nothing else.
+    /// A separate queue, so that other writes do not delay the cluster log.
     private let logDisk = RetryingQueue(label: "henge.log")
 
     /// Stores the node's next generation and its keys, so call it only when nothing can refuse the start any more. Every
@@ -45,7 +45,7 @@ package final class NodeFiles: NodeStorage {
     package func remember(sawThree: Bool, peers: [Endpoint]) {
         let texts = peers.map(\.description).sorted()
         update { identity in
-            // A cluster of one that others have left still knows them: forgetting is worth nothing.
+            // A node that is left alone keeps its former peers, because nothing is gained by forgetting them.
             if texts.isEmpty, identity.sawThree == sawThree { return }
             identity.sawThree = sawThree
             identity.peers = texts
@@ -171,7 +171,7 @@ package final class NodeFiles: NodeStorage {
 
     // MARK: - After the node has ended
 
-    /// Returns when everything that was to be remembered is on disk; false if that takes longer than `milliseconds`.
+    /// Returns when all queued writes are on disk; false if that takes longer than `milliseconds`.
     @discardableResult
     package func finishSaving(milliseconds: Int? = nil) -> Bool {
         for queue in [disk, logDisk] { queue.endRetries() }

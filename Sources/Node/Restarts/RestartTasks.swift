@@ -11,7 +11,7 @@ package import PeerProtocol
 /// Each node keeps the tasks of its own restarts. The node that is asked to restart all keeps that task too, and restarts
 /// itself last.
 package final class RestartTasks: Sendable {
-    /// Begins a member's question that asks for a restart. No route does, so the admin port cannot forward one.
+    /// The prefix of a member's restart request. No route has it, so the admin port cannot forward such a request.
     package static let questionPrefix = "restart "
 
     private static let pollMilliseconds = 50
@@ -47,7 +47,7 @@ package final class RestartTasks: Sendable {
         return task
     }
 
-    /// Answers a member's question that begins with `questionPrefix`.
+    /// Answers a member's request that begins with `requestPrefix`.
     package func answer(_ question: String) -> PeerAnswer {
         let text = Data(question.dropFirst(Self.questionPrefix.count).utf8)
         guard let request = try? JSONDecoder().decode(RestartRequest.self, from: text),

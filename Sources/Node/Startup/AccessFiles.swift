@@ -5,7 +5,7 @@ package import HengeCommands
 import Settings
 package import TLS
 
-/// What the files say that are about who is let in, and by what.
+/// The contents of the access control files: users, tokens, gateway keys and certificates.
 package struct AccessFiles: Sendable {
     /// Nil where there is no users file.
     let users: Users?
@@ -19,10 +19,10 @@ package struct AccessFiles: Sendable {
     let certificates: TLSContext?
     /// Nil where the admin port speaks no TLS.
     package let adminCertificates: TLSContext?
-    /// The settings that name those that were read.
+    /// The names of the settings whose files were read.
     let names: [String]
 
-    /// Reads all of them. Throws what is wrong with one, and where.
+    /// Reads all files. An error names the problem and its location.
     init(_ settings: NodeSettings) throws(CommandError) {
         users = try Self.read(settings.usersFile, "users file") { text throws(UsersError) in try Users(text) }
         tokens = try Self.read(settings.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) }
@@ -33,7 +33,7 @@ package struct AccessFiles: Sendable {
         gatewayKey = settings.isGateway ? try Self.gatewayKey(settings.gatewayKeyFile) : nil
         certificates = try Self.certificates(settings.tlsCertificate, settings.tlsKey) { identity in
             identity.clientAuthority = settings.tlsClientAuthority
-            // With users there is another way to say who one is.
+            // With a users file, a client can log in by password instead.
             identity.requiresCertificate = settings.usersFile == nil
             identity.minimum = settings.tlsMinimum == .v13 ? .v13 : .v12
         }

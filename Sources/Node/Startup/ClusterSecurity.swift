@@ -41,7 +41,7 @@ enum ClusterSecurity {
         return keyRing
     }
 
-    /// Without a key, nobody beyond this machine is listened to unless the operator says so.
+    /// Without a key, restricts the cluster port to loopback unless `--insecure` is set.
     static func settings(
         _ settings: NodeSettings,
         _ keyRing: KeyRing?,

@@ -14,17 +14,17 @@ import Synchronization
 package import SystemdSupport
 import TLS
 
-/// The settings that a node runs with, and how it is told others: all of what was read again, or nothing.
+/// A running node's settings. A reload is atomic: if anything is invalid, nothing changes.
 package final class RunningSettings: Sendable {
     private struct State {
         var resolved: ResolvedSettings
-        /// What the node made of them at its start.
+        /// The effective settings, as the node adjusted them at its start.
         var settings: NodeSettings
         /// See `ChangeableSettings`.
         var compared: String
     }
 
-    /// What came of reading again.
+    /// The result of a reload.
     package struct Change: Sendable {
         package var live: LiveSettings
         var report: ReloadReport
@@ -65,13 +65,13 @@ package final class RunningSettings: Sendable {
 
     package var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
 
-    /// Of what should be equal on all nodes, but the program's version, which differs during an upgrade.
+    /// A hash of the settings that should be equal on all nodes. It omits the version, which differs in an upgrade.
     package var comparedHash: UInt64 {
         let words = state.withLock { $0.compared }.split(separator: " ").filter { !$0.hasPrefix("version=") }
         return KeyHash.hash(Array(words.joined(separator: " ").utf8))
     }
 
-    /// Reads the settings file again, and what it names; the log and the service manager hear of it.
+    /// Reloads the settings file and the files that it names, and reports that to the log and the service manager.
     package func reload(_ done: @escaping @Sendable (Result<Change, CommandError>) -> Void) {
         disk.async { [self] in
             notifier.reloading()
@@ -123,7 +123,7 @@ package final class RunningSettings: Sendable {
         return Change(live: live, report: report)
     }
 
-    /// What the node's threads are told.
+    /// The reloadable settings for the node's threads.
     static func live(
         _ settings: NodeSettings,
         _ resolved: ResolvedSettings,
@@ -167,7 +167,7 @@ package final class RunningSettings: Sendable {
         if let users = access.users { compared.append("users-file=\(String(users.digest, radix: 16))") }
         if let tokens = access.tokens { compared.append("tokens-file=\(String(tokens.fileDigest, radix: 16))") }
         if let keys = access.gatewayKeys?.keys {
-            // By the keys' ids, which tell nothing about them.
+            // Uses the keys' ids, which reveal nothing secret.
             let lines = keys.map {
                 "\(ClusterKey(material: $0.material)?.description ?? "") \($0.tenantsText) \($0.rights)"
             }

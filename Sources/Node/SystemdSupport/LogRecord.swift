@@ -1,6 +1,6 @@
 package import Logging
 
-/// A message with all that is known about it, in an order that does not vary.
+/// A log message with its metadata, in a stable order.
 package struct LogRecord: Sendable {
     package var level: Logger.Level
     package var label: String

@@ -22,7 +22,7 @@ package final class LogWriter: Sendable {
 
     /// How many messages may wait by default.
     package static let queuedMax = 4096
-    /// So many of the last messages are kept for `tail`, and so many bytes of each.
+    /// How many recent messages are kept for `tail`, and how many bytes of each.
     package static let tailMax = 200
     private static let tailLineBytesMax = 1024
     /// How long a process waits for the log's reader at its exit, and in a hot restart.
@@ -32,7 +32,7 @@ package final class LogWriter: Sendable {
 
     private let kept = Mutex<[String]>([])
     private let destination: Destination
-    /// Its place in `allCases`.
+    /// The level's index in `allCases`.
     private let levelPlace: Atomic<Int>
     private let limit: Int
     private let queue = DispatchQueue(label: "henge.log")
@@ -47,7 +47,7 @@ package final class LogWriter: Sendable {
 
     private static func place(_ level: Logger.Level) -> Int { Logger.Level.allCases.firstIndex(of: level) ?? 0 }
 
-    /// The least severe messages that loggers without a level of their own hand over. May change at any time.
+    /// The minimum level for loggers without a level of their own. May change at any time.
     package var level: Logger.Level {
         get { Logger.Level.allCases[levelPlace.load(ordering: .relaxed)] }
         set { levelPlace.store(Self.place(newValue), ordering: .relaxed) }
@@ -127,7 +127,7 @@ package final class LogWriter: Sendable {
                 if count > 0 {
                     rest = rest.dropFirst(count)
                 } else if errno != EINTR {
-                    return  // nobody reads the log any more: there is nobody to tell
+                    return  // the log has no reader, so the error cannot be reported
                 }
             }
         }

@@ -1,14 +1,14 @@
 private import CSystemd
 private import Glibc
 
-// What systemd is told, and how the journal is written.
+// Notifications to systemd, and logging to the journal.
 //
 // `ServiceNotifier` sends states to the socket that the service manager names in NOTIFY_SOCKET (sd_notify(3)).
 // `LogOutput` chooses where messages go: to the journal, field by field, if standard error is the journal's own
 // stream; else to standard error, one line a message. Both kinds pass `LogWriter`: a bounded queue and one thread,
 // because the journal's socket and a full pipe block their caller, and a loop must not wait for its log.
 
-/// Tells the service manager how the service is; does nothing where there is none.
+/// Reports the service's state to the service manager; does nothing where there is none.
 ///
 /// Sends are small datagrams to a local socket; they block at most while the service manager's queue is full.
 package struct ServiceNotifier: Sendable {
@@ -26,12 +26,12 @@ package struct ServiceNotifier: Sendable {
         watchdogMicroseconds = isActive && isWatched && interval > 0 ? interval : nil
     }
 
-    /// The node takes part: its member and admin ports are open.
+    /// The node has started: its member and admin ports are open.
     package func ready(status: String) {
         send([("READY", "1"), ("STATUS", status)])
     }
 
-    /// It has read them, whatever came of it.
+    /// The reload has ended, successfully or not.
     package func reloaded() {
         send([("READY", "1")])
     }
@@ -49,12 +49,12 @@ package struct ServiceNotifier: Sendable {
         send([("STATUS", status)])
     }
 
-    /// The node begins to stop; the first thing to say on SIGTERM.
+    /// The node begins to stop; send it first on SIGTERM.
     package func stopping(status: String) {
         send([("STOPPING", "1"), ("STATUS", status)])
     }
 
-    /// The loops turn.
+    /// Reports that the event loops are running.
     package func watchdog() {
         send([("WATCHDOG", "1")])
     }
@@ -90,7 +90,7 @@ package struct ServiceNotifier: Sendable {
 
     private func send(_ assignments: [(name: String, value: String)]) {
         guard isActive else { return }
-        // A failed send is not worth a word: there is nobody else to tell, and the next one may arrive.
+        // A failure is ignored: there is nowhere else to report it, and the next send may succeed.
         _ = sd_notify(0, Self.encode(assignments))
     }
 

@@ -70,7 +70,7 @@ final class Observer: NodeObserver {
         running.reload { result in done(try? result.get().live) }
     }
 
-    /// From now on this answers what other members ask.
+    /// Sets the handlers for other members' admin requests.
     func answers(by router: AdminRouter, _ restarts: RestartTasks) { admin.withLock { $0 = (router, restarts) } }
 
     func answer(_ target: String, done: @escaping @Sendable (PeerAnswer) -> Void) {
