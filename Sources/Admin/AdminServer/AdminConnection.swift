@@ -24,7 +24,7 @@ final class AdminConnection: ChannelInboundHandler {
         let request = unwrapInboundIn(data)
         let isKeptAlive = request.head.isKeepAlive
         let version = request.head.version
-        // Two Host headers are a quarrel between proxies about who is meant: as good as none.
+        // Several Host headers are ambiguous, so they are treated as none.
         let hosts = request.head.headers["host"]
         let plain = AdminRequest(
             method: request.head.method.rawValue,
@@ -70,7 +70,7 @@ final class AdminConnection: ChannelInboundHandler {
         _ limits: AdminLimits,
         _ logger: Logger
     ) async -> AdminResponse {
-        // The query may name a key, and those are in no log.
+        // The query may contain a cache key, which must never be logged.
         let path = Query.split(request.target).path
         guard request.body.count <= limits.bodyBytesMax || path == Route.valueSet.rawValue else {
             let detail = "the request body exceeds the limit of \(limits.bodyBytesMax) bytes"
@@ -111,7 +111,7 @@ final class AdminConnection: ChannelInboundHandler {
         ])
     }
 
-    /// Until the reader is gone. Each round waits for the one before to leave, so nothing piles up for one that is slow.
+    /// Streams until the client disconnects. Each write waits for the previous one, so a slow client has no backlog.
     private static func write(
         _ feed: LiveFeed,
         _ response: AdminResponse,
@@ -120,7 +120,7 @@ final class AdminConnection: ChannelInboundHandler {
     ) async {
         var headers = headers(of: response)
         headers.add(name: "connection", value: "close")
-        // Or nginx holds events back.
+        // Otherwise nginx buffers the events.
         headers.add(name: "x-accel-buffering", value: "no")
         channel.write(HTTPServerResponsePart.head(.init(version: version, status: .ok, headers: headers)), promise: nil)
         await feed.run { bytes in

@@ -20,18 +20,18 @@ extension AdminOrigin: CustomStringConvertible {
     }
 }
 
-/// Decides who may do what at the admin port, and remembers who did.
+/// Authorizes requests to the admin port, and keeps an audit trail.
 ///
-///     from the node's socket   everything: the file's permissions say who comes that far
+///     from the node's socket   everything: the file's permissions control access
 ///     with a token             what its role allows
 ///     from loopback            reading; keys only unless they are hidden
-///     from elsewhere           nothing, unless told otherwise: then reading, but no keys
+///     from elsewhere           nothing, unless `isOpenToReaders`: then reading, but no keys
 ///
-/// One for all ports of a node.
+/// Shared by all ports of a node.
 package final class AdminGate: Sendable {
     /// How many of each `Deed` are remembered.
     package static let changesMax = 256
-    /// How long somebody who has guessed too often waits for the next no, in milliseconds.
+    /// How long a refusal is delayed after too many wrong tokens, in milliseconds.
     static let penaltyMilliseconds: UInt64 = 1000
 
     private struct State {
@@ -60,7 +60,7 @@ package final class AdminGate: Sendable {
         state = Mutex(State(tokens: tokens, certificates: certificates))
     }
 
-    /// Follows files that were read again; nil: there is none.
+    /// Applies reloaded files; nil if there is no such file.
     package func adopt(_ tokens: Tokens?, certificates: TLSContext?) {
         state.withLock { state in
             state.tokens = tokens
@@ -68,21 +68,21 @@ package final class AdminGate: Sendable {
         }
     }
 
-    /// What those are shown who come by TLS.
+    /// The certificates presented to TLS clients.
     package var certificates: TLSContext? { state.withLock { $0.certificates } }
 
     enum Admission: Hashable {
-        /// By that name in `changes`.
+        /// With the caller's name for `changes`.
         case admitted(String)
-        /// `isLate`: to be said after `penaltyMilliseconds`.
+        /// `isLate`: respond only after `penaltyMilliseconds`.
         case refused(ProblemDocument, isLate: Bool)
     }
 
-    /// Whether whoever asks may do what `role` is needed for.
+    /// Checks that the caller has `role`.
     ///
     /// - Parameters:
     ///   - authorization: the header of that name.
-    ///   - showsKeys: the answer tells which keys there are.
+    ///   - showsKeys: the response reveals cache keys.
     func admit(
         _ origin: AdminOrigin,
         authorization: String?,
@@ -121,7 +121,7 @@ package final class AdminGate: Sendable {
         }
     }
 
-    /// What `admit` would let somebody do. No guess is counted.
+    /// What `admit` would allow the caller. A wrong token is not counted as a failed attempt.
     func access(_ origin: AdminOrigin, authorization: String?) -> AccessReport {
         let tokens = state.withLock { $0.tokens }
         var access = AccessReport(keys: false, tokens: tokens?.holders.isEmpty == false)
@@ -147,9 +147,9 @@ package final class AdminGate: Sendable {
         ProblemDocument("access", title: title, status: status, detail: detail)
     }
 
-    // MARK: - What was done
+    // MARK: - Audit trail
 
-    /// What is remembered apart, so that many of one kind do not drive out the others.
+    /// Kinds of audit entries. Each has its own list, so that a flood of one kind does not displace the others.
     enum Deed: CaseIterable {
         case change
         /// A value was read or written.
@@ -157,7 +157,7 @@ package final class AdminGate: Sendable {
         case refusal
     }
 
-    /// Takes note. What may come in masses counts up where it is the same again within a minute.
+    /// Records an entry. Except for changes, a repeat of the last entry within a minute only raises its count.
     func note(_ report: ChangeReport, as deed: Deed) {
         state.withLock { state in
             if deed == .refusal { state.refused += 1 }
@@ -176,7 +176,7 @@ package final class AdminGate: Sendable {
 
     func noteRefusedFeed() { state.withLock { $0.feedsRefused += 1 } }
 
-    /// All of them, by their time.
+    /// The entries of all kinds, sorted by time.
     var changes: [ChangeReport] {
         state.withLock { state in Deed.allCases.flatMap { state.deeds[$0] ?? [] } }
             .sorted { $0.unixMilliseconds < $1.unixMilliseconds }

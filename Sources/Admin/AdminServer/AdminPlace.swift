@@ -12,7 +12,7 @@ package enum AdminPlace: Hashable, Sendable {
     private static let openScheme = "http://"
     private static let securedScheme = "https://"
 
-    /// Parses `unix:PATH`, and what `HostAndPort` does, alone or behind `http://` or `https://`.
+    /// Parses `unix:PATH`, and what `HostAndPort` does, alone or after `http://` or `https://`.
     package init?(_ text: String, defaultPort: UInt16?) {
         if text.hasPrefix(Self.scheme) {
             let path = String(text.dropFirst(Self.scheme.count))
@@ -30,7 +30,7 @@ package enum AdminPlace: Hashable, Sendable {
         }
     }
 
-    /// What an address in a browser has behind its scheme, which may end in a slash.
+    /// The part of a URL after its scheme, without a trailing slash.
     private static func place(_ text: String, _ scheme: String) -> String {
         let rest = text.dropFirst(scheme.count)
         return String(rest.hasSuffix("/") ? rest.dropLast() : rest)

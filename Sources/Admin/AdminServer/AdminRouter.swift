@@ -3,7 +3,7 @@ private import ClusterCore
 private import FoundationEssentials
 private import Reactor
 
-/// A request, whole.
+/// A complete HTTP request.
 package struct AdminRequest: Sendable {
     package var method: String
     /// Path and query as sent.
@@ -12,7 +12,7 @@ package struct AdminRequest: Sendable {
     package var contentType: String?
     package var origin: AdminOrigin
     package var authorization: String?
-    /// Who asks, as they say: the header `From`.
+    /// The caller's self-reported name, from the `From` header.
     package var sender: String?
     package var body: [UInt8]
 
@@ -37,16 +37,16 @@ package struct AdminRequest: Sendable {
     }
 }
 
-/// An answer, whole.
+/// A complete HTTP response.
 package struct AdminResponse: Sendable {
     package var status: Int
     package var contentType: String
     package var body: [UInt8]
-    /// For status 405: the method that would do.
+    /// For status 405: the allowed method.
     package var allow: String?
-    /// Why it did not do what was asked; nil where it did.
+    /// Why the request failed; nil on success.
     var reason: String?
-    /// What is sent in the place of a body, for as long as somebody listens.
+    /// Streamed instead of a body, until the client disconnects.
     var feed: LiveFeed?
 
     init(status: Int = 200, contentType: String, body: [UInt8], allow: String? = nil) {
@@ -57,16 +57,16 @@ package struct AdminResponse: Sendable {
     }
 }
 
-/// Answers requests; knows routes and forms, but no sockets.
+/// Routes requests and formats responses. It does no socket I/O.
 package struct AdminRouter: Sendable {
     /// What a port answers.
     package enum Scope: Hashable, Sendable {
         case everything
-        /// What probes and scrapers ask, of whoever reaches the port.
+        /// Only the routes for probes and scrapers, without authentication.
         case probes
     }
 
-    /// What there is, for the manual: sorted by path. `role` is what is needed beyond loopback; nil: nothing.
+    /// The routes for the manual, sorted by path. `role` is the one required beyond loopback, if any.
     package static var resources: [(method: String, path: String, role: String?, about: String)] {
         Route.allCases.sorted { $0.rawValue < $1.rawValue }.map { route in
             let (method, role, about) = route.definition
@@ -165,7 +165,7 @@ package struct AdminRouter: Sendable {
         }
     }
 
-    /// What another member may know that asks for somebody of its own: this node's part, and nobody is asked further.
+    /// Handles a request that another member forwarded. The response covers this node only; it is not fanned out.
     package func answer(member target: String) async -> (status: Int, body: [UInt8]) {
         let (path, query) = Query.split(target)
         guard let route = Route(rawValue: path), route.isForMembers, !query.has("node") else { return (404, []) }
@@ -176,9 +176,9 @@ package struct AdminRouter: Sendable {
 
     // MARK: - Routes
 
-    /// A request that has found its route.
+    /// A request with its matched route.
     private struct Call {
-        /// All that bodies may say.
+        /// The fields of all request bodies.
         struct Body: Decodable {
             var node: String?
             var id: String?
@@ -193,10 +193,10 @@ package struct AdminRouter: Sendable {
         var query: Query
         var request: AdminRequest
         var reach = Reach.cluster
-        /// Who asks, and from where.
+        /// The caller's name and origin.
         var caller = "-"
 
-        /// What it is about, in words: its path, and the node, cluster key or tenant that it names. Never an item.
+        /// Describes the request: its path, and the node, cluster key or tenant that it names. Never an item.
         var subject: String {
             let named = route.isAboutValue ? nil : try? body()
             let name = (named?.node ?? named?.id ?? named?.tenant).map { " " + $0.prefix(63) } ?? ""
@@ -212,7 +212,7 @@ package struct AdminRouter: Sendable {
             return body
         }
 
-        /// What the body must say.
+        /// A required field of the body.
         func named(_ field: (Body) -> String?) throws(AdministrationError) -> String {
             guard let name = field(try body()) else { throw wrongBody }
             return name
@@ -227,7 +227,7 @@ package struct AdminRouter: Sendable {
             return RestartRequest(node: body.node, isAll: isAll, isDryRun: isDryRun, isForced: isForced, caller: caller)
         }
 
-        /// Nil for everybody. A tenant that is named in a wrong way must not come to mean that.
+        /// Nil means all tenants. Parsing is strict, so that a malformed request does not flush everything.
         func flushedTenant() throws(AdministrationError) -> String? {
             guard let fields = try? JSONDecoder().decode([String: String].self, from: Data(request.body)),
                 fields.keys.allSatisfy({ $0 == "tenant" }), request.target == route.rawValue
@@ -246,7 +246,7 @@ package struct AdminRouter: Sendable {
     }
 
     private func answer(_ call: Call) async -> AdminResponse {
-        // A page in a browser may send forms and plain text anywhere without asking, but neither of these.
+        // Prevents CSRF: browsers send forms and plain text cross-origin without a preflight, but not these types.
         let wanted = call.route == .valueSet ? Self.rawType : "application/json"
         let type = call.request.contentType?.split(separator: ";").first?.lowercased().filter { $0 != " " }
         if call.request.method == "POST", type != wanted {
@@ -269,7 +269,7 @@ package struct AdminRouter: Sendable {
         }
     }
 
-    /// What a member answers; nil where that is this node.
+    /// The named member's response; nil if that is this node.
     private func forward(_ call: Call, to name: String) async throws(AdministrationError) -> AdminResponse? {
         let path = call.route.rawValue
         let pairs = call.request.target.dropFirst(path.count + 1).split(separator: "&").filter {
@@ -386,7 +386,7 @@ package struct AdminRouter: Sendable {
         return Self.text(text, status: readiness.ready ? 200 : 503)
     }
 
-    /// A wrong token is an answer here and no error, and a guess as anywhere else.
+    /// A wrong token gets a normal response here, but still counts as a failed attempt.
     private func access(_ request: AdminRequest) async -> AdminResponse {
         let now = SystemClock.read()
         if request.authorization != nil,
@@ -398,7 +398,7 @@ package struct AdminRouter: Sendable {
         return Self.json(gate.access(request.origin, authorization: request.authorization))
     }
 
-    /// Takes note of an attempt, and has who guesses wait.
+    /// Records a refused attempt, and delays the response after too many wrong tokens.
     private func refuse(_ what: String, _ request: AdminRequest, _ problem: ProblemDocument, isLate: Bool) async {
         let attempt = ChangeReport(
             unixMilliseconds: SystemClock.read().unixMilliseconds,
@@ -435,7 +435,7 @@ package struct AdminRouter: Sendable {
 
     // MARK: - Host
 
-    /// A page whose name was made to point here (DNS rebinding) sends that name; only those of this node are answered.
+    /// Prevents DNS rebinding, in which a page sends its own host name: only this node's names are accepted.
     private func refusal(host: String?) -> AdminResponse? {
         guard let hostNames else { return nil }
         guard let host else { return Self.problem(ProblemDocument(.malformed("the Host header is missing"))) }
@@ -453,7 +453,7 @@ package struct AdminRouter: Sendable {
         )
     }
 
-    // MARK: - Forms
+    // MARK: - Responses
 
     private static let rawType = "application/octet-stream"
     private static let problemType = "application/problem+json"
@@ -492,7 +492,7 @@ package struct AdminRouter: Sendable {
                 body: Array(try encoder.encode(value)) + [UInt8(ascii: "\n")]
             )
         } catch {
-            // Strings, numbers, lists and objects of them are all there is, and all of them have a form in JSON.
+            // Reports contain only strings, numbers, arrays and objects, which JSON can always encode.
             preconditionFailure("\(type(of: value)) cannot be encoded as JSON: \(error)")
         }
     }

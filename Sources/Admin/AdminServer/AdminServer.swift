@@ -8,23 +8,23 @@ import NIOPosix
 
 // The admin port of a node.
 //
-// Operators, probes and scrapers ask seldom and may be slow; what matters is that none of them can hurt the node. So it
-// is HTTP on SwiftNIO, on one of its event loops, apart from the loops that serve clients, and everything that
-// a stranger sends is bounded: body, connections, and the time a connection may be silent. `AdminRouter` knows routes
-// and forms and no sockets; `AdminConnection` turns parts of HTTP into whole requests; `AdminServer` owns the socket
-// and ends gracefully: it stops accepting, lets requests under way end, and closes what is left at a deadline.
+// Operators, probes and scrapers send few requests and may be slow, and none of them must harm the node. So HTTP runs
+// on a SwiftNIO event loop, apart from the loops that serve clients, with limits on body size, connections and idle
+// time. `AdminRouter` routes requests without socket I/O, and `AdminConnection` passes it complete HTTP requests.
+// `AdminServer` owns the socket and shuts down gracefully: it stops accepting, lets requests in flight finish, and
+// closes the remaining connections at a deadline.
 
-/// What the admin port takes at most.
+/// The limits of the admin port.
 package struct AdminLimits: Hashable, Sendable {
     /// The longest body of a request, in bytes.
     package var bodyBytesMax = 64 << 10
     /// The same for a value that is to be stored.
     package var valueBytesMax = 0
-    /// Pages that are fed live at a time; further ones are refused, so that commands and probes find room.
+    /// Concurrent dashboard feeds. Further ones are refused, to leave connections for commands and probes.
     package var feedsMax = 32
     /// Connections at a time. A further one displaces the one that has been idle longest, or is closed if all are busy.
     package var connectionsMax = 64
-    /// A connection on which nothing comes or goes for so long is closed, in seconds.
+    /// The idle timeout of a connection, in seconds.
     package var idleSeconds: Int64 = 60
 
     package init() {}
@@ -130,17 +130,17 @@ package final class AdminServer: Sendable {
         }
     }
 
-    /// As SO_PEERCRED tells it (unix(7)).
+    /// The layout of SO_PEERCRED; see unix(7).
     private struct PeerCredentials {
         var process: Int32
         var user: UInt32
         var group: UInt32
     }
 
-    /// Fails where whoever connected is gone already.
+    /// Fails if the client has already disconnected.
     private static func origin(of channel: any Channel) -> EventLoopFuture<AdminOrigin> {
         if let text = channel.remoteAddress?.ipAddress {
-            // A port that listens by IPv6 names clients of IPv4 so.
+            // An IPv6 listener reports IPv4 clients with this prefix.
             let mapped = "::ffff:"
             let plain = text.hasPrefix(mapped) && text.contains(".") ? String(text.dropFirst(mapped.count)) : text
             if let address = IPAddress(plain) { return channel.eventLoop.makeSucceededFuture(.address(address)) }
@@ -160,7 +160,7 @@ package final class AdminServer: Sendable {
         try? await channel.close().get()
         listener.removeFile()
         let (open, feeds) = connections.drain()
-        // These have no end to wait for.
+        // Feeds never finish by themselves, so they are closed at once.
         for feed in feeds { feed.close(promise: nil) }
         for connection in open { connection.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
         let deadline = loop.scheduleTask(in: .seconds(graceSeconds)) {
@@ -171,13 +171,13 @@ package final class AdminServer: Sendable {
     }
 }
 
-/// The open connections, at most so many.
+/// The open connections, up to a limit.
 final class ConnectionTable: Sendable {
     private struct State {
         var channels: [ObjectIdentifier: any Channel] = [:]
-        /// Those that are fed live.
+        /// The connections that stream a live feed.
         var feeds: Set<ObjectIdentifier> = []
-        /// Those without a request under way, the longest first.
+        /// Those without a request under way, the longest idle first.
         var idle: [ObjectIdentifier] = []
         var nextRefusalLog = NIODeadline.distantPast
         var isClosed = false
@@ -224,7 +224,7 @@ final class ConnectionTable: Sendable {
         }
     }
 
-    /// A connection is fed live from now on. False where too many are, or it is gone.
+    /// Marks a connection as a live feed. False if there are too many, or it has closed.
     func addFeed(_ channel: any Channel) -> Bool {
         state.withLockedValue { state in
             let id = ObjectIdentifier(channel)
@@ -241,7 +241,7 @@ final class ConnectionTable: Sendable {
         }
     }
 
-    /// Takes no more, and returns what is open, and which of that is fed live.
+    /// Refuses further connections, and returns the open ones and the live feeds among them.
     func drain() -> (open: [any Channel], feeds: [any Channel]) {
         state.withLockedValue { state in
             state.isClosed = true

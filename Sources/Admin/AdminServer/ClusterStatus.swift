@@ -20,7 +20,7 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     package var cacheAside: CacheAsideStatus?
     /// The member that leads the cluster log, by name; nil while the answering node knows none.
     package var leader: String?
-    /// How the cluster stands; nil from nodes that do not tell, and from one that has ended.
+    /// The cluster's health; nil from nodes that do not report it, and from one that has ended.
     package var health: HealthReport?
     package var ring: RingSummary
     /// Sorted by name.
@@ -76,20 +76,20 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     /// The health level; nil if the node reports none, or one that this release does not know.
     package var level: HealthReport.Level? { health.flatMap { $0.level.isKnown ? $0.level : nil } }
 
-    /// Whether something is missing: a replica, a slice, a member, a vote. What merely moves is planned.
+    /// Whether a replica, a slice, a member or a vote is missing. Rebalancing alone does not count.
     package var isIncomplete: Bool {
         ring.slices.short > 0 || ring.slices.unavailable > 0
             || members.contains { $0.lifecycle != .left && ($0.liveness != .alive || $0.diskFailed) }
     }
 
-    /// Whether nothing is missing, nothing moves, and everybody has arrived.
+    /// Whether nothing is missing or rebalancing, and every member is up and not damped, or has left.
     package var isSettled: Bool {
         !isIncomplete && ring.slices.settled == ring.slices.total
             && members.allSatisfy { ($0.lifecycle == .up && !$0.damped) || $0.lifecycle == .left }
     }
 }
 
-/// How the cluster stands, as the answering node judges it.
+/// The cluster's health, as the responding node sees it.
 package struct HealthReport: Codable, Hashable, Sendable {
     package struct Level: OpenEnumeration, Comparable {
         package let rawValue: String
@@ -97,9 +97,9 @@ package struct HealthReport: Codable, Hashable, Sendable {
         package init(rawValue: String) { self.rawValue = rawValue }
 
         package static let ok = Level(rawValue: "ok")
-        /// Planned movement only.
+        /// Only planned rebalancing is in progress.
         package static let changing = Level(rawValue: "changing")
-        /// All is served, and the next loss would cost items or service.
+        /// All slices are served, but the next failure would lose items or service.
         package static let atRisk = Level(rawValue: "at risk")
         /// Some requests wait or fail.
         package static let degraded = Level(rawValue: "degraded")
@@ -117,15 +117,15 @@ package struct HealthReport: Codable, Hashable, Sendable {
     }
 
     package var level: Level
-    /// What is the case.
+    /// A summary of the health.
     @Reported package var sentence: String
-    /// What has caused it; nil where the sentence says all.
+    /// The cause; nil if the summary already gives it.
     package var reason: String?
     /// What to do; nil where there is nothing to do.
     package var advice: String?
-    /// So many members may be lost at the same time, whichever they are.
+    /// The failure tolerance: how many members can fail at the same time, whichever they are.
     @Reported package var losses: Int
-    /// What may fail, in a sentence; nil where the level is `ok`, whose sentence says it, and where nothing is served.
+    /// The failure tolerance as text; nil if the level is `ok`, whose summary includes it, or if nothing is served.
     package var reserve: String?
 
     package init(
@@ -149,10 +149,10 @@ package struct HealthReport: Codable, Hashable, Sendable {
 package struct RingSummary: Codable, Hashable, Sendable {
     /// Equal on nodes that see the same ring.
     package var hash: HexHash
-    /// How many members it has; not those that are damped, and for a moment not those whose change waits for others.
+    /// The members in the ring. Damped ones are not counted, and a change can lag briefly while it is batched.
     @Reported package var members: Int
     package var slices: SliceCounts
-    /// Why the answering node takes nobody out of the ring for now; nil where it does.
+    /// The responding node's rebalance pause; nil if there is none.
     package var brake: RebalancePauseStatus?
 
     package init(hash: HexHash, members: Int, slices: SliceCounts, brake: RebalancePauseStatus? = nil) {
@@ -163,13 +163,13 @@ package struct RingSummary: Codable, Hashable, Sendable {
     }
 }
 
-/// The pause of removals from the ring, while it is on.
+/// An active rebalance pause, which delays removals from the ring.
 package struct RebalancePauseStatus: Codable, Hashable, Sendable {
-    /// Members that went together, by name; none where the node that answers doubts its own view.
+    /// The names of the members that failed together; empty if the responding node distrusts its own view.
     package var lost: [String]
     /// How many members the ring has.
     package var members: Int
-    /// Milliseconds until it ends by itself; nil while it stops nobody's removal.
+    /// Milliseconds until it ends by itself; nil while it delays no removal.
     package var left: Int?
 
     package init(lost: [String], members: Int, left: Int?) {
@@ -182,7 +182,7 @@ package struct RebalancePauseStatus: Codable, Hashable, Sendable {
 /// Slices by their condition; one can be in several.
 package struct SliceCounts: Codable, Hashable, Sendable {
     package var total: Int
-    /// Held by whom the ring wants, with all replicas in sync.
+    /// Served by the preferred primary, with all replicas in sync.
     package var settled: Int
     /// On their way to another primary or successor.
     package var moving: Int
@@ -202,7 +202,7 @@ package struct SliceCounts: Codable, Hashable, Sendable {
 
 /// One member.
 package struct MemberStatus: Codable, Hashable, Sendable {
-    /// What the member says of itself.
+    /// The state that the member reports for itself.
     package struct Lifecycle: OpenEnumeration {
         package let rawValue: String
 
@@ -214,7 +214,7 @@ package struct MemberStatus: Codable, Hashable, Sendable {
         package static let left = Lifecycle(rawValue: "left")
     }
 
-    /// What others say of it.
+    /// The state that other members report for it.
     package struct Liveness: OpenEnumeration {
         package let rawValue: String
 
@@ -253,9 +253,9 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     @Reported package var bytes: Int
     /// Bytes that it may use.
     @Reported package var memory: Int
-    /// The newest version of the protocol between nodes that it speaks; nil from nodes that do not tell.
+    /// The newest peer protocol version that it supports; nil from nodes that do not report it.
     package var protocolVersion: Int?
-    /// True where it is away since it was stopped on purpose: it is shown as `stopped, expected back`, and not as down.
+    /// True if it was stopped on purpose. It is then shown as `stopped, expected back` instead of down.
     package var stopped: Bool?
     /// Nil without a disk tier.
     package var diskTier: DiskTierStatus?
@@ -304,9 +304,9 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     }
 }
 
-/// Something long that the cluster does: a drain.
+/// A long-running operation: a drain or a hot restart.
 package struct TaskReport: Codable, Hashable, Sendable {
-    /// How a task stands. All but `running` are final.
+    /// The state of a task. All but `running` are final.
     package struct State: OpenEnumeration {
         package let rawValue: String
 
@@ -318,7 +318,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
         package static let cancelled = State(rawValue: "cancelled")
     }
 
-    /// The same on all nodes, and of no other task.
+    /// Unique, and the same on all nodes.
     package var id: String
     /// `drain` or `restart`.
     @Reported package var kind: String
@@ -331,11 +331,11 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var total: Int
     /// Bytes moved.
     @Reported package var bytes: Int
-    /// What keeps it from going on, or why it failed; nil where nothing does.
+    /// What blocks it, or why it failed; otherwise nil.
     package var blocked: String?
     /// The operator, address and node that started the task. Older nodes omit this field and the following ones.
     package var by: String?
-    /// By the clock of the node that it is about.
+    /// By the clock of the task's node.
     package var startedUnixMilliseconds: UInt64?
     /// Nil while it runs.
     package var endedUnixMilliseconds: UInt64?
@@ -375,7 +375,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
 
 /// Tasks: the answer to `GET /v1/tasks`.
 package struct TaskList: Codable, Hashable, Sendable {
-    /// So many are told.
+    /// The most tasks in a list.
     package static let tasksMax = 50
 
     /// The newest last.
@@ -385,7 +385,7 @@ package struct TaskList: Codable, Hashable, Sendable {
         self.tasks = tasks
     }
 
-    /// What several nodes know together. Of one task the first word counts, unless a later one knows of its end.
+    /// Merges several nodes' lists. A task's first report wins, unless only a later one shows that it has ended.
     package init(sum parts: [TaskList]) {
         let all = Dictionary(parts.flatMap(\.tasks).map { ($0.id, $0) }) { first, later in
             first.state == .running && later.state != .running ? later : first
@@ -412,7 +412,7 @@ package struct MembersReport: Codable, Hashable, Sendable {
 
 /// The members that have resumed rebalancing: the response to `POST /v1/brake/release`.
 package struct ResumptionReport: Codable, Hashable, Sendable {
-    /// The names of members that were told, sorted.
+    /// The names of members that were notified, sorted.
     @Reported package var told: [String]
     /// The names of living members that the asked node cannot reach, sorted.
     @Reported package var unreachable: [String]

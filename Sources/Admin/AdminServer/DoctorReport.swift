@@ -1,6 +1,6 @@
 /// What a doctor check of all members from one node has shown: the answer to `POST /v1/doctor`.
 package struct DoctorReport: Codable, Hashable, Sendable {
-    /// Whether something passes one way.
+    /// Whether traffic passes in one direction.
     package struct Way: OpenEnumeration {
         package let rawValue: String
 
@@ -8,7 +8,7 @@ package struct DoctorReport: Codable, Hashable, Sendable {
 
         package static let passes = Way(rawValue: "passes")
         package static let fails = Way(rawValue: "fails")
-        /// The other end did not tell.
+        /// The other end did not report.
         package static let unknown = Way(rawValue: "unknown")
         /// Gossip goes over TCP alone.
         package static let unused = Way(rawValue: "unused")
@@ -25,9 +25,9 @@ package struct DoctorReport: Codable, Hashable, Sendable {
         package var udpBack: Way
         package var tcpOut: Way
         package var tcpBack: Way
-        /// By how many milliseconds its wall clock is ahead; nil where it has not told.
+        /// By how many milliseconds its wall clock is ahead; nil if it has not reported that.
         package var clock: Int?
-        /// Whether it has the settings that should be equal on all nodes; nil where it has not told.
+        /// Whether it has the settings that should be equal on all nodes; nil if it has not reported them.
         package var settings: Bool?
 
         package init(
@@ -53,7 +53,7 @@ package struct DoctorReport: Codable, Hashable, Sendable {
         }
     }
 
-    /// One thing that is not as it should be.
+    /// A problem that the check found.
     package struct Finding: Codable, Hashable, Sendable {
         /// What was looked at: `liveness`, `tcp`, `udp`, `clock`, `settings`, `key`, `seed`, `disk`, `service`.
         @Reported package var check: String

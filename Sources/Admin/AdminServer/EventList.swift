@@ -1,4 +1,4 @@
-/// What happened, as one node saw it, and who did what: the answer to `GET /v1/events`.
+/// One node's events, and the audit trail: the response to `GET /v1/events`.
 package struct EventList: Codable, Hashable, Sendable {
     /// The name of the node that answers; each node has events of its own.
     package var node: String
@@ -17,15 +17,15 @@ package struct EventList: Codable, Hashable, Sendable {
     }
 }
 
-/// Tells of lists that follow each other what is new in each.
+/// Finds the new entries in successive event lists.
 package struct EventCursor: Sendable {
     private var events: Set<EventReport> = []
-    /// By the node that was asked: one that is silent for a while has nothing new afterwards.
+    /// Kept per node, so that a node's changes do not look new after it has been unreachable for a while.
     private var changes: [String?: Set<ChangeReport>] = [:]
 
     package init() {}
 
-    /// `list` without what the one before had. What has only counted up is not new.
+    /// `list` without the entries of the previous one. An entry is not new if only its count has risen.
     package mutating func advance(to list: EventList) -> EventList {
         func first(_ change: ChangeReport) -> ChangeReport {
             var change = change
@@ -47,7 +47,7 @@ package struct ChangeReport: Codable, Hashable, Sendable {
     package var unixMilliseconds: UInt64
     /// `drain n3`, `keyring/rotate`.
     package var what: String
-    /// `user 1000`, `token oncall`, or `-` for nobody known.
+    /// `user 1000`, `token oncall`, or `-` for an anonymous caller.
     @Reported package var who: String
     /// `socket`, or an address.
     @Reported package var from: String
@@ -66,7 +66,7 @@ package struct ChangeReport: Codable, Hashable, Sendable {
         self.result = result
     }
 
-    /// Whether only the time is another one.
+    /// Whether both have the same request, caller, origin and result.
     func isLike(_ other: ChangeReport) -> Bool {
         (what, who, from, result) == (other.what, other.who, other.from, other.result)
     }
@@ -82,9 +82,9 @@ package struct EventReport: Codable, Hashable, Sendable {
     /// `rejected-name`, `configuration-differs`, `keys-changed`, `udp-blocked`, `udp-passes`, `stopped`, `restarted`,
     /// `rejected-version`, `drain-began` or `drain-ended`, among others; later versions may have more.
     package var type: String
-    /// The name of the member that it is about; nil where it is about the node itself or a stranger.
+    /// The name of the member that it is about; nil where it is about the node itself or a non-member.
     package var member: String?
-    /// More in words; nil where there is no more to say.
+    /// Further details, if any.
     package var detail: String?
 
     package init(number: UInt64, unixMilliseconds: UInt64, type: String, member: String? = nil, detail: String? = nil) {

@@ -4,7 +4,7 @@ package struct NamedKey: Hashable, Sendable {
     package static let bytesMax = 250
 
     package var key: String
-    /// Whose it is; nil: nobody's.
+    /// The key's tenant, if any.
     package var tenant: String?
 
     package init(_ key: String, tenant: String? = nil) {
@@ -16,7 +16,7 @@ package struct NamedKey: Hashable, Sendable {
     package var query: String { Query.text([("key", key), ("tenant", tenant)]) }
 }
 
-/// Where a key lives, and what each owner has of it but the value: the answer to `GET /v1/key`.
+/// A key's placement, and its metadata at each owner: the response to `GET /v1/key`.
 package struct KeyReport: Codable, Hashable, Sendable {
     /// An item or a tombstone.
     package struct Item: Codable, Hashable, Sendable {
@@ -46,11 +46,11 @@ package struct KeyReport: Codable, Hashable, Sendable {
     /// A node that has the key's slice, or is to have it.
     package struct Owner: Codable, Hashable, Sendable {
         package var name: String
-        /// The cluster log names it: it has every acknowledged write, unless it has evicted the item.
+        /// The cluster log lists it as in sync: it has every acknowledged write, unless it has evicted the item.
         package var inSync: Bool
-        /// It has not said what it has.
+        /// It did not respond in time.
         @Reported package var silent: Bool
-        /// Nil where it has nothing, or is silent.
+        /// Nil if it has no item, or did not respond.
         package var item: Item?
 
         package init(name: String, inSync: Bool, silent: Bool = false, item: Item? = nil) {
@@ -65,7 +65,7 @@ package struct KeyReport: Codable, Hashable, Sendable {
     package var tenant: String?
     package var slice: Int
     package var epoch: UInt64
-    /// Nil while there is none.
+    /// The current primary; nil while there is none.
     package var holder: String?
     /// The primary first.
     @Reported package var owners: [Owner]
@@ -86,6 +86,6 @@ package enum ItemRequest: Hashable, Sendable {
     /// `seconds` until it expires; 0: never.
     case set(NamedKey, value: [UInt8], flags: UInt32, seconds: UInt32)
     case delete(NamedKey)
-    /// A tenant's items; nil: everybody's.
+    /// A tenant's items; nil: all items.
     case flush(tenant: String?)
 }

@@ -2,9 +2,9 @@
 package struct KeyRingReport: Codable, Hashable, Sendable {
     package struct Member: Codable, Hashable, Sendable {
         package var name: String
-        /// Alive or suspect; what is down cannot be told anything.
+        /// Alive or suspect. A member that is down cannot receive key changes.
         package var living: Bool
-        /// The keys that it has, the one that it encrypts with first; nil where it has not said so since this node started.
+        /// Its keys, the active one first; nil if it has not reported them since this node started.
         package var keys: [String]?
 
         package init(name: String, living: Bool, keys: [String]?) {

@@ -1,9 +1,9 @@
-/// `GET /v1/live`: what a page shows, as server-sent events (HTML, section 9.2) whose data is a line of JSON.
+/// `GET /v1/live`: the dashboard's data, as server-sent events (HTML, section 9.2) whose data is a line of JSON.
 ///
 ///     overview   each round        OverviewReport
 ///     events     when there are    EventList; all at first, then what is new
-///     traffic    every fifth       TrafficReport, with fewer rows; only for who may see keys
-///     history    every fifth       HistoryReport; the hour at first, then its end, which replaces what was told of that time
+///     traffic    every fifth       TrafficReport, with fewer rows; only for callers who may see keys
+///     history    every fifth       HistoryReport; the hour at first, then recent samples, replacing those sent
 ///
 /// Ten nodes make less than 5 KB a second.
 struct LiveFeed: Sendable {
@@ -40,7 +40,7 @@ struct LiveFeed: Sendable {
                         )
                     }
                     let history = await administration.history(.cluster, since: since)
-                    // The last sample is told again: some node may not have had its part yet.
+                    // The last sample is sent again, because it may have lacked some node's part.
                     if let last = history.samples.last { since = last.unixSeconds - min(1, last.unixSeconds) }
                     try await send("history", history)
                 }

@@ -5,7 +5,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
     /// The items of a prefix or a tenant.
     package struct Row: Codable, Hashable, Sendable {
         package var name: String
-        /// Whose prefix it is.
+        /// The prefix's tenant.
         package var tenant: String?
         package var items = 0.0
         package var bytes = 0.0

@@ -6,7 +6,7 @@ package protocol MonitoredProcess: Sendable {
     /// Counters and gauges in Prometheus' text format.
     func metrics() async -> String
 
-    /// Whether all loops turn. False has the process restarted.
+    /// Whether all event loops are running. False gets the process restarted.
     func liveness() async -> Bool
 
     /// Whether clients may be sent here.
@@ -18,10 +18,10 @@ package protocol ProcessAdministration: MonitoredProcess {
     /// Starts a hot restart. For one node, it returns when the preflight has passed.
     func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport
 
-    /// What the node runs with.
+    /// The settings in effect.
     func settings() async -> SettingsReport
 
-    /// Tasks that go on, and the last that ended.
+    /// Running and recently ended tasks.
     func tasks(_ reach: Reach) async -> TaskList
 
     /// The end of this node's log.
@@ -43,8 +43,8 @@ package protocol NodeAdministration: ProcessAdministration {
     /// Who owns how much of the ring, and where `key` lives.
     func ring(key: NamedKey?) async -> RingReport
 
-    /// Starts to move everything that a node has elsewhere, or returns the task that already does. `node` is a name
-    /// or an address; `force` goes on where too few replicas or too little memory would remain; `caller` is who wants it.
+    /// Starts to drain a node, or returns the drain that is already running. `node` is a name or an address. `force`
+    /// proceeds even if too few replicas or too little memory would remain. `caller` is who requested it.
     func drain(node: String, force: Bool, by caller: String) async throws(AdministrationError) -> TaskReport
 
     /// Cancels a drain.
@@ -68,16 +68,16 @@ package protocol NodeAdministration: ProcessAdministration {
     /// The key that this node encrypts with.
     func exportKey() async throws(AdministrationError) -> ExportedKey
 
-    /// Changes the cluster's keys here; the others hear of it from this node.
+    /// Changes the cluster keys on this node, which then sends them to the others.
     func change(_ request: KeyRingRequest) async throws(AdministrationError) -> KeyRingReport
 
-    /// Has all members that can be reached take who is down out of the ring, although many went at once.
+    /// Ends the rebalance pause on all reachable members, so that they remove failed members from the ring.
     func resumeRebalancing() async throws(AdministrationError) -> ResumptionReport
 
-    /// Tests what this node and the other members need from each other; takes a second where somebody is silent.
+    /// Tests connectivity and configuration between this node and the others. Takes a second if one is unreachable.
     func runDoctorCheck() async throws(AdministrationError) -> DoctorReport
 
-    /// What this node does and has.
+    /// This node's statistics.
     func statistics() async -> StatisticsReport
 
     /// The samples of the last hour that ended after `since`, in seconds since 1970.
@@ -96,19 +96,19 @@ package protocol NodeAdministration: ProcessAdministration {
         force: Bool
     ) async throws(AdministrationError) -> Preview
 
-    /// What the owners have of a key; it does not count as a read.
+    /// The key's metadata at each owner. This does not count as a read.
     func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport
 
     /// Does what a client would. Returns the value of a get, else nothing; throws `miss` where a get or a delete finds none.
     func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8]
 
-    /// The cluster, and the statistics of all nodes; nobody who is silent is waited for.
+    /// The cluster's status and the statistics of all nodes, without waiting for unresponsive ones.
     func overview() async -> OverviewReport
 
-    /// What another member's admin port answers to a GET of `target`: an HTTP status and a body. Nil: it is this node's name.
+    /// Forwards a GET of `target` to a member, and returns the HTTP status and body; nil if `node` is this node.
     func ask(node: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])?
 
-    /// What all members run with; takes a second where somebody is silent.
+    /// The settings of all members. Takes a second if one does not respond.
     func compareSettings() async throws(AdministrationError) -> SettingsComparison
 
     /// The node's last events, with `changes`, which were made through it, and those made through others.
@@ -136,9 +136,9 @@ package struct RestartRequest: Codable, Hashable, Sendable {
     }
 }
 
-/// Whom an answer is about.
+/// Which nodes a response covers.
 package enum Reach: Hashable, Sendable {
-    /// The node that answers: `?node=NAME`, and what members ask each other.
+    /// The responding node only: for `?node=NAME`, and for requests between members.
     case node
     /// All members that answer it.
     case cluster
@@ -147,7 +147,7 @@ package enum Reach: Hashable, Sendable {
 /// Whether a node may serve, and what it waits for.
 package struct Readiness: Codable, Hashable, Sendable {
     package var ready: Bool
-    /// One line each. A node that is ready may have one too: what all nodes lack.
+    /// One line each. A node that is ready may have one too: a problem that all nodes share.
     package var reasons: [String]
 
     package init(ready: Bool, reasons: [String] = []) {
@@ -158,13 +158,13 @@ package struct Readiness: Codable, Hashable, Sendable {
 
 /// Why a request was not carried out.
 package enum AdministrationError: Error, Hashable, Sendable {
-    /// No member has that name or address; `members` are those that there are, by name.
+    /// No member has that name or address. `members` are the names of the existing ones.
     case unknownNode(String, members: [String] = [])
-    /// A safety check speaks against it; the text has the arithmetic. `check` is a word such as `copies`, `memory`.
+    /// A safety check refused it; `detail` has the numbers. `check` is a word such as `copies` or `memory`.
     case refused(check: String, detail: String)
-    /// The node cannot tell or act now, and may later.
+    /// The node cannot respond or act now; a retry may succeed.
     case unavailable(String)
-    /// The request is not of the form that the text names.
+    /// The request is malformed; the text gives the expected form.
     case malformed(String)
     /// There is no such item.
     case miss

@@ -1,14 +1,14 @@
-// The page at `/` of the admin port.
+// The dashboard at `/` of the admin port.
 //
-// It is made of the files in CDashboard/Files, which browsers get unchanged. It asks the node that it came from and
-// nobody else: no framework, no font, no picture from outside, and a policy that forbids all of that. Health, rates
-// and previews are the node's; the page judges nothing.
+// It consists of the files in CDashboard/Files, which browsers get unchanged. It contacts only the node that served it:
+// it has no external framework, font or image, and its content security policy forbids them. The node computes health,
+// rates and previews; the dashboard only displays them.
 //
 //     /v1/live ──▶ live.js ──▶ state.js ──▶ views: verdict.js, ring.js, nodes.js, … ──▶ dom.js ──▶ the document
 //
-// At every change each view makes its elements anew. To put those in the place of the old ones would take focus and
-// selection from the reader every two seconds, so `dom.js` changes only what differs. It is also the one way into the
-// document, and makes text of every string: keys, names and values are strangers' bytes.
+// Each view rebuilds its elements at every change. Replacing the old ones would reset the user's focus and selection
+// every two seconds, so `dom.js` changes only what differs. It is also the only code that writes to the document, and
+// inserts every string as text, because keys, names and values are untrusted.
 
 import CDashboard
 
@@ -17,7 +17,7 @@ struct Page {
     var contentType: String
     var bytes: [UInt8]
 
-    /// What browsers may load for it, and from where. Those that know trusted types read no string as markup.
+    /// The content security policy. Browsers that support Trusted Types never parse a string as markup.
     static let policy =
         "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; object-src 'none'; "
         + "require-trusted-types-for 'script'"

@@ -1,4 +1,4 @@
-/// What an operation would do, in the words that command and page show before they ask: the answer to `GET /v1/preview`.
+/// What an operation would do, as shown before its confirmation prompt: the response to `GET /v1/preview`.
 package struct Preview: Codable, Hashable, Sendable {
     package enum Operation: String, Codable, CaseIterable, Hashable, Sendable {
         case drain
@@ -23,11 +23,11 @@ package struct Preview: Codable, Hashable, Sendable {
 
     /// Empty where it is refused.
     @Reported package var lines: [Line]
-    /// Why a safety check would say no, and what to do; nobody is asked then.
+    /// Why a safety check would refuse it, and what to do. There is no confirmation prompt then.
     package var refusal: String?
     /// The same operation as a command line.
     @Reported package var command: String
-    /// Where items may be lost, the name that is typed to go on: the node's, the tenant's, or the cluster's.
+    /// If items may be lost, the name that must be typed to confirm: the node's, the tenant's or the cluster's.
     package var confirmation: String?
 
     package init(lines: [Line] = [], refusal: String? = nil, command: String, confirmation: String? = nil) {
@@ -38,13 +38,13 @@ package struct Preview: Codable, Hashable, Sendable {
     }
 }
 
-/// What whoever asks may do: the answer to `GET /v1/access`.
+/// The caller's permissions: the response to `GET /v1/access`.
 package struct AccessReport: Codable, Hashable, Sendable {
-    /// As events name them; nil without a token that this node knows.
+    /// The caller's name in events; nil without a token that this node knows.
     package var who: String?
     /// `read`, `operate` or `admin`; nil: not even read.
     package var role: String?
-    /// Whether they are shown keys.
+    /// Whether the caller may see cache keys.
     @Reported package var keys: Bool
     /// Whether this node has tokens, so that one can sign in.
     @Reported package var tokens: Bool

@@ -14,7 +14,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
     /// Whether the node has no such route.
     package var isUnknownRoute: Bool { type == "urn:henge:problem:not-found" }
 
-    /// How many members are named where one is not found.
+    /// The most members that the error for an unknown member lists.
     private static let membersNamedMax = 32
 
     package init(_ word: String, title: String, status: Int, detail: String, check: String? = nil) {

@@ -1,4 +1,4 @@
-/// What stands behind the `?` of a request's target.
+/// The query string of a request.
 package struct Query: Sendable {
     private let pairs: [(name: String, value: String?)]
 
@@ -45,7 +45,7 @@ package struct Query: Sendable {
         return NamedKey(key, tenant: try text("tenant"))
     }
 
-    /// A value of a query without `%XX` and `+`; nil where that is no text.
+    /// Decodes `%XX` and `+` in a query value; nil if the result is not valid text.
     private static func percentDecoded(_ text: Substring) -> String? {
         bytes(percentEncoded: text).flatMap { String(validating: $0, as: UTF8.self) }
     }

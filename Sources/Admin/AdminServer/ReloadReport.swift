@@ -1,4 +1,4 @@
-/// What came of reading a node's settings again: the answer to `POST /v1/reload`.
+/// The result of reloading a node's settings: the response to `POST /v1/reload`.
 package struct ReloadReport: Codable, Hashable, Sendable {
     package var node: String
     /// Settings with new values, by their keys.

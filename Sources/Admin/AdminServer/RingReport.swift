@@ -1,6 +1,6 @@
 /// Who owns how much of the ring: the answer to `GET /v1/ring`.
 package struct RingReport: Codable, Hashable, Sendable {
-    /// A number now, and as the ring wants it.
+    /// A count in the actual and in the desired placement.
     package struct Share: Codable, Hashable, Sendable {
         package var now: Int
         package var wanted: Int

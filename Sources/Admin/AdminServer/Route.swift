@@ -1,6 +1,6 @@
 import Accounts
 
-/// What there is at the admin port; `ops/api.json` describes it in full.
+/// The routes of the admin port; `ops/api.json` describes them in full.
 enum Route: String, CaseIterable {
     case livez = "/livez"
     case readyz = "/readyz"
@@ -117,13 +117,13 @@ enum Route: String, CaseIterable {
     /// Whether probes and scrapers ask for it.
     var isForProbes: Bool { [.livez, .readyz, .version, .metrics].contains(self) }
 
-    /// Whether it tells which keys there are.
+    /// Whether its response reveals cache keys.
     var showsKeys: Bool { [.traffic, .memory, .key].contains(self) }
 
     /// Whether it reads or writes a value.
     var isAboutValue: Bool { [.value, .valueSet, .valueDelete].contains(self) }
 
-    /// Whether one member may ask it of another.
+    /// Whether a member may forward it to another.
     var isForMembers: Bool {
         definition.method == "GET" && definition.role ?? .read == .read && ![.live, .access, .bridge].contains(self)
     }

@@ -1,8 +1,8 @@
-/// What the members run with: the answer to `POST /v1/settings/compare`.
+/// The settings of all members: the answer to `POST /v1/settings/compare`.
 package struct SettingsComparison: Codable, Hashable, Sendable {
     package struct Member: Codable, Hashable, Sendable {
         package var name: String
-        /// By key, as TOML; nil where the member has not told.
+        /// By key, as TOML; nil if the member did not respond.
         package var settings: [String: String]?
 
         package init(name: String, settings: [String: String]?) {
@@ -22,7 +22,7 @@ package struct SettingsComparison: Codable, Hashable, Sendable {
     }
 }
 
-/// What a node runs with: the answer to `GET /v1/settings`. Files are named, and what is in them is not shown.
+/// A node's settings: the response to `GET /v1/settings`. It has the paths of files, but not their contents.
 package struct SettingsReport: Codable, Hashable, Sendable {
     package struct Entry: Codable, Hashable, Sendable {
         /// As in the settings file: `cluster.replicas`.

@@ -1,4 +1,4 @@
-/// What a node does and has: the answer to `GET /v1/figures`. Counts are since its start. It has no keys.
+/// A node's statistics: the response to `GET /v1/figures`. Counts are since its start. It contains no cache keys.
 package struct StatisticsReport: Codable, Hashable, Sendable {
     /// Requests of one operation and place.
     package struct Latency: Codable, Hashable, Sendable {
@@ -6,11 +6,11 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         package var operation: String
         /// `local`, or `forwarded` to the node that has the key.
         package var place: String
-        /// Requests up to each of `bounds`, and beyond the last one; those of lower buckets not included.
+        /// Requests per bucket of `bounds`, plus one bucket beyond the last. The counts are not cumulative.
         package var counts: [UInt64]
         /// Gets that found an item; 0 for writes.
         @Reported package var hits: UInt64
-        /// Given up, refused for want of room, or of unknown fate.
+        /// Requests that timed out, were refused for lack of room, or have an unknown outcome.
         @Reported package var errors: UInt64
 
         package init(operation: String, place: String, counts: [UInt64], hits: UInt64 = 0, errors: UInt64 = 0) {
@@ -22,10 +22,10 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         }
     }
 
-    /// What passed between this node and a member, since the later one's start.
+    /// The traffic between this node and a member, since the later of their starts.
     package struct Peer: Codable, Hashable, Sendable {
         package var name: String
-        /// Answers whose last replica was the member's, by how long they waited for it, in the buckets of `bounds`.
+        /// How long writes waited for this member when it was their slowest replica, in the buckets of `bounds`.
         @Reported package var waits: [UInt64]
         /// Of slices that the member resynced from this node.
         @Reported package var sentBytes: UInt64
@@ -60,11 +60,11 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     @Reported package var processorMicroseconds: UInt64 = 0
     @Reported package var connections: UInt64 = 0
     @Reported package var items: UInt64 = 0
-    /// Bytes in use, and bytes that may be.
+    /// Bytes in use, and their limit.
     @Reported package var bytes: UInt64 = 0
     @Reported package var memory: UInt64 = 0
     @Reported package var evictions: UInt64 = 0
-    /// How long ago the evicted items had been written, all together.
+    /// The sum of the evicted items' ages since their writes.
     @Reported package var evictedSeconds: UInt64 = 0
     @Reported package var hits: UInt64 = 0
     @Reported package var misses: UInt64 = 0
@@ -81,7 +81,7 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     @Reported package var peers: [Peer] = []
     /// Nil without a disk tier.
     package var diskTier: DiskTierCounts?
-    /// Of the last seconds; nil in a node's first one.
+    /// Over the last seconds; nil in a node's first second.
     package var rates: Rates?
     /// Slices that this node has sent in the last seconds.
     @Reported package var transfers: [Transfer] = []
@@ -115,7 +115,7 @@ package struct Transfer: Codable, Hashable, Sendable {
     }
 }
 
-/// What happened in a second, in the mean of a while; of a node, or of several together. It includes gateways' clients.
+/// Average rates per second, of one node or of several together. They include gateways' clients.
 package struct Rates: Codable, Hashable, Sendable {
     package var reads = 0.0
     package var writes = 0.0
@@ -125,10 +125,10 @@ package struct Rates: Codable, Hashable, Sendable {
     package var processor = 0.0
     /// Of the gets, 0 to 1; nil where there were none.
     package var hitRatio: Double?
-    /// The bound in microseconds below which 99 of 100 requests were answered, at most the last one; of several nodes the
-    /// slowest's. Nil where there were no requests.
+    /// The bucket bound of the 99th percentile latency in microseconds, capped at the last bound. For several nodes,
+    /// the highest. Nil without requests.
     package var p99: UInt64?
-    /// How long ago the evicted items had been written, in the mean; nil where none were.
+    /// The mean age of the evicted items since their writes; nil without evictions.
     package var evictedAgeSeconds: Double?
     /// Reads that the disk tier answered, and bytes written to it; nil without one.
     package var diskHits: Double?
@@ -211,7 +211,7 @@ package struct Rates: Codable, Hashable, Sendable {
 }
 
 extension Double {
-    /// Without digits that say nothing: they would be half of what a page is sent.
+    /// Rounded, because insignificant digits would be half of the data sent to the dashboard.
     var shortened: Double {
         let scale: Double = self < 1 ? 1000 : self < 100 ? 10 : 1
         return (self * scale).rounded() / scale
@@ -224,8 +224,8 @@ package struct HistoryReport: Codable, Hashable, Sendable {
         /// When it ended; a multiple of the interval.
         package var unixSeconds: UInt64
         package var rates: Rates
-        /// How many members lived then, and how many of them tell of it. Fewer tell where one has restarted since, or is
-        /// silent: `rates` are too low then, and are not to be shown as whole.
+        /// How many members were alive then, and how many reported this sample. Fewer report if one has since restarted
+        /// or does not respond. `rates` are then too low, and must not be shown as complete.
         package var members: Int
         package var told = 1
 
@@ -241,7 +241,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
     /// The node that answers.
     package var node: String
     package var intervalSeconds = Self.intervalSeconds
-    /// The newest last. Where nobody knows of a time, there is none.
+    /// Oldest first. An interval for which no node has data has no sample.
     @Reported package var samples: [Sample]
 
     package init(node: String, samples: [Sample]) {
@@ -274,7 +274,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
         package var connections: UInt64?
         package var rates: Rates?
 
-        /// - Parameter ageMilliseconds: nil where `statistics` are the answer to this question.
+        /// - Parameter ageMilliseconds: nil where `statistics` are fresh.
         package init(name: String, statistics: StatisticsReport?, ageMilliseconds: UInt64? = nil) {
             self.name = name
             silent = statistics == nil || ageMilliseconds != nil
@@ -285,7 +285,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
         }
     }
 
-    /// So many transfers are told.
+    /// The most transfers in a report.
     package static let transfersMax = 16
 
     /// By the clock of the node that answers.
@@ -293,7 +293,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
     package var status: ClusterStatus
     /// By name.
     @Reported package var nodes: [Node]
-    /// Of all that are not silent.
+    /// The sum over the nodes that responded.
     package var total: Rates?
     /// The fastest first.
     @Reported package var transfers: [Transfer]

@@ -13,7 +13,7 @@ package final class TLSHandler: ChannelDuplexHandler {
     /// Written before the handshake was done.
     private var waiting: [(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
 
-    /// - Parameter host: for a client: whose certificate the other side must have.
+    /// - Parameter host: for a client: the name that the server's certificate must have.
     ///
     /// Throws where there is no memory.
     package init(_ context: TLSContext, to host: String? = nil) throws {
@@ -47,7 +47,7 @@ package final class TLSHandler: ChannelDuplexHandler {
             }
             if !plain.isEmpty { context.fireChannelRead(wrapInboundOut(ByteBuffer(bytes: plain))) }
         } catch {
-            // The other side is told why.
+            // Sends the TLS alert to the peer.
             send(context, nil)
             context.fireErrorCaught(error)
             context.close(promise: nil)

@@ -4,9 +4,9 @@ package struct TrafficReport: Codable, Hashable, Sendable {
     package struct Row: Codable, Hashable, Sendable {
         /// The key, the prefix without its separator, or the tenant. What is no UTF-8 in it is shown as U+FFFD.
         package var name: String
-        /// Whose key or prefix it is; nil where it is nobody's.
+        /// The tenant of the key or prefix, if any.
         package var tenant: String?
-        /// A second, as the rest.
+        /// Per second, like the following fields.
         package var reads: Double
         package var writes: Double
         /// Reads that found an item.
@@ -42,9 +42,9 @@ package struct TrafficReport: Codable, Hashable, Sendable {
         }
     }
 
-    /// So many of the most read keys are told, and as many of the most written.
+    /// How many of the most read keys are reported, and likewise of the most written.
     package static let hotKeysMax = 10
-    /// So many prefixes, and tenants.
+    /// The most prefixes in a report, and the most tenants.
     package static let rowsMax = 100
 
     /// Most requests first, as the other lists.

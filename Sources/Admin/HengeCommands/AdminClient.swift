@@ -3,17 +3,17 @@ import AdminServer
 import ClusterCore
 private import FoundationEssentials
 
-/// Asks the admin port of one node.
+/// A client for the admin port of one node.
 struct AdminClient: Sendable {
-    /// How long work on items may take, in milliseconds: values can be large, and a node waits for their holder.
+    /// The timeout for item requests, in milliseconds: values can be large, and a node waits for their primary.
     private static let valueMilliseconds = 60_000
     /// The test of all pairs may take eight seconds.
     private static let doctorMilliseconds = 15_000
 
     let place: AdminPlace
-    /// A file with who signed the certificates of nodes that are asked by TLS; nil: those that this system trusts.
+    /// The CA file for verifying nodes over TLS; nil uses the system's trust store.
     let authority: String?
-    /// Shown to nodes that are asked by TCP.
+    /// Sent with requests over TCP.
     let token: String?
     /// Who runs the command, for the list of changes.
     let user: String?
@@ -40,7 +40,7 @@ struct AdminClient: Sendable {
         try await get("/v1/ring" + (key.map { "?" + $0.query } ?? ""))
     }
 
-    /// What a member tells, by way of the node that is asked.
+    /// Fetches a member's report through this client's node.
     func report<Report: Decodable>(_ path: String, of member: String) async throws(CommandError) -> Report {
         try await get(path + "?" + Query.text([("node", member)]))
     }
@@ -49,7 +49,7 @@ struct AdminClient: Sendable {
         try await get("/v1/tasks")
     }
 
-    /// Throws where the node would refuse what needs that role.
+    /// Throws if the caller lacks that role at the node.
     func require(_ role: Role) async throws(CommandError) {
         let access: AccessReport = try await get("/v1/access")
         if let own = access.role.flatMap(Role.init), own >= role { return }
@@ -187,7 +187,7 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/bridge/keys", request, milliseconds: Self.valueMilliseconds)
     }
 
-    /// An answer that has nothing more to say.
+    /// A response without fields.
     struct Done: Codable {}
 
     private struct Change: Encodable {
@@ -226,7 +226,7 @@ struct AdminClient: Sendable {
         }
     }
 
-    /// The body of an answer that tells of success.
+    /// Returns the body of a successful response.
     private func send(_ request: HTTPClient.Request, milliseconds: Int) async throws(CommandError) -> [UInt8] {
         var request = request
         if let token { request.headers.append(("authorization", "Bearer " + token)) }

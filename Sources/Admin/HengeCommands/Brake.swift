@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// The pause of removals from the ring.
+/// Controls the rebalance pause.
 struct Brake: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "brake",
@@ -14,7 +14,7 @@ struct Brake: ParsableCommand {
         subcommands: [Release.self]
     )
 
-    /// Has what the lost members had copied elsewhere now.
+    /// Ends the pause, so that the failed members' slices are re-replicated now.
     struct Release: ContextCommand {
         static let configuration = CommandConfiguration(
             commandName: "release",

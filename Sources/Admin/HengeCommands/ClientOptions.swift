@@ -41,7 +41,7 @@ struct ClientOptions: ParsableArguments {
     /// How long one request may take, in milliseconds.
     static let requestMilliseconds = 5000
 
-    /// Whom to ask.
+    /// The client for the node that the options select.
     func admin(in context: CommandContext) throws(CommandError) -> AdminClient {
         let token = context.environment["HENGE_TOKEN"].flatMap { $0.isEmpty ? nil : $0 }
         let user = context.environment["SUDO_USER"] ?? context.environment["USER"]

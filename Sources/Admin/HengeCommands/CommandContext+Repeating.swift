@@ -1,8 +1,8 @@
 extension CommandContext {
-    /// Between two looks at something that is followed.
+    /// The interval between refreshes in commands that follow the cluster.
     var refreshInterval: Duration { .milliseconds(2 * pollMilliseconds) }
 
-    /// Has `look` write again and again, for as long as somebody reads. An outage is told once, and so is its end.
+    /// Calls `look` repeatedly while standard output has a reader. Reports an outage once, and also its end.
     func repeating(until deadline: Deadline, _ look: () async throws -> Void) async throws -> ExitStatus {
         var isLost = false
         while hasReader() {

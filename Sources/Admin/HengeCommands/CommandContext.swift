@@ -9,7 +9,7 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     case usage = 2
     /// `status`: requests wait or fail. `doctor`: something was found.
     case degraded = 3
-    /// A safety check said no.
+    /// A safety check refused the operation.
     case refused = 4
     /// No node answered.
     case unreachable = 5
@@ -17,9 +17,9 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
     case portTaken = 6
     /// `serve`, `gateway`: systemd is to start the next process. The shipped unit names this number.
     case restarting = 75
-    /// Waiting took too long; what was begun goes on.
+    /// Waiting took too long; the operation continues.
     case timedOut = 124
-    /// Interrupted; what was begun goes on.
+    /// Interrupted; the operation continues.
     case interrupted = 130
 
     /// For the manual.
@@ -44,7 +44,7 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
 package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible {
     package var status: ExitStatus
     package var description: String
-    /// Where something listens that seems to be no admin port.
+    /// An address that accepted the connection, but does not seem to be an admin port.
     var doubtfulAddress: HostAndPort?
     /// The node does not have the route that was requested.
     var isUnknownRoute = false
@@ -55,7 +55,7 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
     }
 }
 
-/// All that commands touch of the world; tests make one up.
+/// All I/O that commands perform, so that tests can replace it.
 package struct CommandContext: Sendable {
     /// The program's version.
     package var version: String
@@ -80,7 +80,7 @@ package struct CommandContext: Sendable {
     var isErrorTerminal = false
     /// Reads a text file of at most so many bytes.
     package var readFile: @Sendable (_ path: String, _ bytesMax: Int) throws -> String
-    /// Reads a line that nobody is to see; asks for it where somebody sits there. Nil at the end.
+    /// Reads a secret line, with a prompt and without echo on a terminal. Nil at the end of the input.
     package var readSecret: @Sendable (_ question: String) -> String? = { _ in nil }
     /// Whether a host's name has an address just now.
     package var resolves: @Sendable (_ host: String) -> Bool = { _ in true }
@@ -88,7 +88,7 @@ package struct CommandContext: Sendable {
     package var hasFile: @Sendable (_ path: String) -> Bool = { _ in false }
     /// Whether this process can create files in a directory.
     var isWritable: @Sendable (_ directory: String) -> Bool = { _ in false }
-    /// Writes a text file anew, whole or not at all. One that is new is for its owner only; another's permissions stay.
+    /// Replaces a text file atomically. A new file is private to its owner; an existing one keeps its permissions.
     package var replaceFile: @Sendable (_ path: String, _ text: String) throws -> Void = { path, _ in
         throw CommandError(.failed, "cannot write \(path) here")
     }
@@ -102,7 +102,7 @@ package struct CommandContext: Sendable {
     package var adminSockets: @Sendable () -> [String] = { [] }
     /// The terminal, for commands that draw on it; nil where there is none.
     var screen: Screen?
-    /// What there is room for at standard output, just now.
+    /// The current size of the terminal at standard output.
     var size: @Sendable () -> Screen.Size = { .usual }
     /// False once standard output is a pipe that nobody reads any more.
     var hasReader: @Sendable () -> Bool = { true }
@@ -119,7 +119,7 @@ package struct CommandContext: Sendable {
     package var startBridge: @Sendable (BridgeFlags) async throws -> Void = { _ in
         throw CommandError(.failed, "cannot start a bridge here")
     }
-    /// Between two looks at something that is waited for, in milliseconds.
+    /// The polling interval while a command waits, in milliseconds.
     package var pollMilliseconds = 500
     /// Between two lines of progress where standard output is no terminal, in milliseconds.
     package var reportMilliseconds = 5000

@@ -36,7 +36,7 @@ enum CompactText {
         }
     }
 
-    /// `8 s`, `12 min`, `3 h`, `5 d`: in the largest unit of which there are two.
+    /// `8 s`, `12 min`, `3 h`, `5 d`: in the largest unit that gives at least 2.
     static func span(seconds: Int) -> String {
         let units = [(86_400, "d"), (3600, "h"), (60, "min")]
         let (length, name) = units.first { seconds >= 2 * $0.0 } ?? (1, "s")
@@ -51,11 +51,11 @@ enum CompactText {
     /// `2026-01-02T03:04:05.678Z`.
     static func timestamp(_ unixMilliseconds: UInt64) -> String {
         let shown = min(unixMilliseconds, millisecondsMax)
-        // Whole seconds have an exact form as a `Date`, and the fraction none.
+        // A `Date` represents whole seconds exactly, but not their fractions.
         let whole = Date(timeIntervalSince1970: Double(shown / 1000)).formatted(.iso8601)
         return "\(whole.dropLast()).\(String(1000 + shown % 1000).dropFirst())Z"
     }
 
-    /// Numbers come from other machines, and none of them may trap on its way to an integer.
+    /// Numbers from other machines are untrusted, and must not trap when converted to an integer.
     private static func plausible(_ value: Double?) -> Double? { value.flatMap { (0..<1e15).contains($0) ? $0 : nil } }
 }

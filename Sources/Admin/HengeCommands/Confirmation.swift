@@ -1,8 +1,8 @@
-/// A question before what cannot be taken back.
+/// A confirmation prompt before an irreversible operation.
 enum Confirmation {
-    /// Asks on a terminal; throws where the answer is no yes.
+    /// Asks on a terminal; throws unless the user confirms.
     ///
-    /// - Parameter name: what is to be typed in the place of a yes, where items may be lost.
+    /// - Parameter name: what the user must type instead of yes, if items may be lost.
     static func ask(_ question: String, typing name: String? = nil, in context: CommandContext) throws(CommandError) {
         let prompt = question + (name.map { " Type '\($0)' to continue:" } ?? " [y/N]")
         context.output(Line.sentence(prompt, columns: context.size().columns - 1).rendered().dropLast() + " ")
@@ -13,6 +13,6 @@ enum Confirmation {
 }
 
 extension CommandContext {
-    /// Whether somebody sits there who can be asked.
+    /// Whether the session is interactive.
     var isTerminal: Bool { isInputTerminal && isOutputTerminal }
 }

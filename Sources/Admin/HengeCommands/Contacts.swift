@@ -1,6 +1,6 @@
 import AdminServer
 
-/// Whom a command that lasts can ask: the node that it was given, and other members when that one is gone.
+/// The nodes that a long-running command can contact: the given node, and other members if that one is gone.
 struct Contacts: Sendable {
     struct Candidate: Hashable {
         var name: String
@@ -14,12 +14,12 @@ struct Contacts: Sendable {
 
     /// The node that responded last. It is asked first, so a node that hangs causes only one wait.
     private(set) var current: Candidate
-    /// Living members but the given node, those that drain last.
+    /// The live members except the given node; draining ones come last.
     private(set) var others: [Candidate] = []
     private let given: Candidate
     private let cluster: String
 
-    /// - Parameter status: what the node at `place` has said.
+    /// - Parameter status: the response of the node at `place`.
     init(status: ClusterStatus, place: AdminPlace) {
         given = Candidate(name: status.node, place: place)
         current = given
@@ -30,8 +30,8 @@ struct Contacts: Sendable {
     /// The best first.
     var candidates: [Candidate] { [current] + ([given] + others).filter { $0 != current } }
 
-    /// Whether an answer is from whom it was expected. A member's admin address may be a loopback address, which
-    /// names somebody else when it is used on another host.
+    /// Whether a response is from the expected node. A member's admin address may be a loopback address, which reaches
+    /// a different node when it is used on another host.
     func accepts(_ status: ClusterStatus, from candidate: Candidate) -> Bool {
         status.cluster == cluster && status.node == candidate.name
     }
@@ -44,7 +44,7 @@ struct Contacts: Sendable {
         try await ask("/v1/overview", by: client) { $0.status }
     }
 
-    /// The first answer that counts; throws what went wrong at the given node where there is none.
+    /// Returns the first accepted response. If there is none, throws the given node's error.
     private mutating func ask<Report: Decodable>(
         _ path: String,
         by client: AdminClient,
@@ -67,12 +67,12 @@ struct Contacts: Sendable {
 
     private mutating func remember(_ status: ClusterStatus) {
         let living = status.members.filter { $0.lifecycle != .left && $0.liveness != .down && $0.name != given.name }
-        // A node that ends, or has just started, knows of nobody; they may be there all the same.
+        // A node that is stopping or has just started lists no members, so keep the known ones.
         if living.isEmpty { return }
         let ordered = living.filter { $0.lifecycle != .draining } + living.filter { $0.lifecycle == .draining }
         others = ordered.prefix(Self.othersMax).compactMap { member in
             guard var place = AdminPlace(member.admin, defaultPort: ClientOptions.defaultPort) else { return nil }
-            // Members are alike: who was asked by TLS is not the only one that speaks it.
+            // If the given node uses TLS, assume that the other members do too.
             if case .secured = given.place, case .address(let address) = place { place = .secured(address) }
             return Candidate(name: member.name, place: place)
         }

@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// Writes all that can be asked of the nodes into one file.
+/// Collects the nodes' diagnostic reports in one file.
 struct DebugBundle: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "debug-bundle",
@@ -59,7 +59,7 @@ struct DebugBundle: ContextCommand {
         return .done
     }
 
-    /// Only what has no keys is asked for: not the traffic.
+    /// Omits reports that contain cache keys, such as the traffic report.
     private static func member(_ name: String, by asked: AdminClient) async -> Bundle.Member {
         var missing: [String: String] = [:]
         func part<Part: Decodable>(_ path: String) async -> Part? {

@@ -31,7 +31,7 @@ struct ManualCommand: ContextCommand {
     }
 }
 
-/// Prints what has a shell complete commands, flags and names of nodes.
+/// Prints a shell completion script for commands, flags and node names.
 struct Completion: ContextCommand {
     enum Shell: String, ExpressibleByArgument, CaseIterable {
         case bash
@@ -62,6 +62,6 @@ struct Completion: ContextCommand {
 }
 
 extension CompletionKind {
-    /// Names of members, of the living cluster.
+    /// Completes member names from the running cluster.
     static var node: CompletionKind { .shellCommand("henge status --names --timeout 2s 2>/dev/null") }
 }

@@ -55,7 +55,7 @@ enum DoctorText {
         return text + (report.findings.isEmpty ? "all checks passed\n" : "")
     }
 
-    /// `ok`, or each way that is not.
+    /// `ok`, or each direction that is not.
     private static func ways(_ out: DoctorReport.Way, _ back: DoctorReport.Way) -> String {
         if out == .passes, back == .passes { return "ok" }
         if out == .unused, back == .unused { return "unused" }

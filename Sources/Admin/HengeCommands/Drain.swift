@@ -4,7 +4,7 @@ import ArgumentParser
 import ClusterCore
 private import Glibc
 
-/// Moves everything that a node has elsewhere, and has it leave.
+/// Moves all slices off a node, and removes it from the cluster.
 struct Drain: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "drain",
@@ -18,7 +18,7 @@ struct Drain: ContextCommand {
     @Flag(name: .long, help: "return as soon as the drain has started") var detach = false
     @OptionGroup var operation: OperationOptions
 
-    /// How long nobody may answer before the command gives up, in seconds.
+    /// How long all nodes may be unreachable before the command gives up, in seconds.
     private static let silenceSecondsMax = 15
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -76,7 +76,7 @@ struct Drain: ContextCommand {
         }
     }
 
-    /// Writes how a task goes: a line that changes on a terminal, a line now and then elsewhere, objects for programs.
+    /// Prints a task's progress: one updating line on a terminal, periodic lines elsewhere, or JSON objects.
     private struct Progress {
         let first: TaskReport
         let start = ContinuousClock.now
@@ -103,7 +103,7 @@ struct Drain: ContextCommand {
             case .json where task != lastWritten: context.output(try JSONText.render(task))
             case .json: return
             case .table where context.isOutputTerminal:
-                // What does not fit would go on in the next line, and stay there.
+                // A line that is too long would wrap, and the next update would not erase all of it.
                 let line = Line(TaskText.title(task) + "  " + TaskText.progress(task))
                 context.output("\r\u{1b}[K" + line.cut(to: context.size().columns - 1).text)
             case .table:
@@ -132,7 +132,7 @@ struct Drain: ContextCommand {
             }
         }
 
-        /// Ends the line that changes, before something else is written.
+        /// Ends the updating line, before something else is written.
         func leave() {
             if output == .table, context.isOutputTerminal, lastWritten != nil { context.output("\n") }
         }
@@ -168,7 +168,7 @@ struct Undrain: ContextCommand {
 private enum InterruptNotice {
     static func install() {
         _ = signal(SIGINT) { _ in
-            // A signal handler may do little more than write and end.
+            // A signal handler may do little more than write and exit.
             let message: StaticString = "\nhenge: interrupted; the drain continues, check it with 'henge tasks'\n"
             _ = write(2, message.utf8Start, message.utf8CodeUnitCount)
             _exit(ExitStatus.interrupted.rawValue)

@@ -1,13 +1,13 @@
 import AdminServer
 import ClusterCore
 
-/// Decides how a drain stands from what nodes say, and whom to ask next.
+/// Derives a drain's state from the nodes' status reports, and picks the next node to poll.
 ///
-/// The node that is drained ends its process when it is done, perhaps before the last look at it; so its silence means
-/// nothing by itself. Other members know whether it has left. A task ends by what the cluster says of it, never by
-/// a lost connection.
+/// The drained node exits when it is done, possibly before the last poll, so being unreachable proves nothing. Other
+/// members know whether it has left. The outcome follows from the cluster's reports, never from a lost connection
+/// alone.
 struct DrainFollower {
-    /// How a drain stands.
+    /// The state of a drain.
     enum Outcome: Hashable {
         case going
         case done
@@ -29,7 +29,7 @@ struct DrainFollower {
         contacts = Contacts(status: status, place: place)
     }
 
-    /// Learns from an answer.
+    /// Updates the state from a status report.
     mutating func observe(_ status: ClusterStatus) -> Outcome {
         if let report = status.tasks.first(where: { $0.id == task.id }) { task = report }
         switch task.state {
@@ -52,12 +52,12 @@ struct DrainFollower {
             wasDraining = true
             return .going
         default:
-            // Before it was draining, the news may not have reached who answers.
+            // Until it has been seen draining, the responding node may just not know of the drain yet.
             return wasDraining && !status.tasks.contains { $0.id == task.id } ? .cancelled : .going
         }
     }
 
-    /// Learns that nobody answers. Done where everything had moved and nobody else is known: the cluster ended.
+    /// No node responds. The drain is done if everything had moved and there is no other member.
     func observeSilence() -> Outcome {
         isComplete && contacts.others.allSatisfy { $0.name == task.node } ? .done : .going
     }

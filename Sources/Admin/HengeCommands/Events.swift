@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// Shows what happened, and who did what.
+/// Shows the cluster's events and the audit trail.
 struct Events: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",

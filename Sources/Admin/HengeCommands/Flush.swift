@@ -15,7 +15,7 @@ struct Flush: ContextCommand {
     @OptionGroup var operation: OperationOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // As from a script's variable that is not set: it must not come to mean everybody.
+        // An empty name, as from an unset shell variable, must not flush all tenants.
         if tenant == "" { throw CommandError(.usage, "--tenant: the name is empty") }
         let items = "all items" + (tenant.map { " of tenant \($0)" } ?? "")
         guard operation.yes || operation.dryRun || operation.asks(in: context) else {

@@ -2,7 +2,7 @@ import Accounts
 import AdminServer
 import ArgumentParser
 
-/// Has a node that seeks its cluster form one without a majority of its seeds.
+/// Forces a node to bootstrap a cluster without a majority of its seeds.
 struct Form: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "form",

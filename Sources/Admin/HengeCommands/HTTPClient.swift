@@ -14,7 +14,7 @@ package enum HTTPClient {
         package var target: String
         /// Sent as JSON, unless a header says otherwise.
         package var body: [UInt8]?
-        /// Added to, and replacing, what is sent anyway.
+        /// Added to the default headers, or replacing them.
         package var headers: [(name: String, value: String)]
 
         package init(
@@ -36,12 +36,12 @@ package enum HTTPClient {
         package var body: [UInt8]
     }
 
-    /// No whole answer came.
+    /// No complete response arrived.
     package struct Failure: Error, Hashable, Sendable, CustomStringConvertible {
         package var description: String
         /// Whether the time was up.
         package var isTimeout = false
-        /// Whether something listens there, and hung up or said what is no HTTP.
+        /// Whether the server accepted the connection, and then closed it or sent something other than HTTP.
         package var isRebuff = false
     }
 
@@ -50,7 +50,7 @@ package enum HTTPClient {
 
     /// Sends a request and waits for the answer; everything within `milliseconds`.
     ///
-    /// - Parameter authority: for places behind TLS, a file with those who may have signed their certificates.
+    /// - Parameter authority: the CA file for verifying a TLS server.
     package static func send(
         _ request: Request,
         to place: AdminPlace,
@@ -71,7 +71,7 @@ package enum HTTPClient {
             answered.fail(Failure(description: "no response within \(milliseconds) ms", isTimeout: true))
         }
         let bootstrap = ClientBootstrap(group: loop)
-            // Later than the expiry above, which says better what happened.
+            // Longer than the timeout above, which gives a better error message.
             .connectTimeout(.milliseconds(Int64(milliseconds) + 1000))
             .channelInitializer { [trusted] channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -106,7 +106,7 @@ package enum HTTPClient {
     }
 
     private static func write(_ request: Request, to channel: any Channel) {
-        // The address that answered, not the name that led to it: nodes need not know all names they have.
+        // Uses the resolved address as the host, because a node may not know all of its DNS names.
         let address = channel.remoteAddress?.ipAddress ?? "localhost"
         var headers = HTTPHeaders([
             ("host", address.contains(":") ? "[\(address)]" : address), ("connection", "close"),
@@ -142,7 +142,7 @@ package enum HTTPClient {
     }
 }
 
-/// Hands the answer over, or why there is none.
+/// Delivers the response or the error.
 private final class ReplyHandler: ChannelInboundHandler {
     typealias InboundIn = NIOHTTPClientResponseFull
 

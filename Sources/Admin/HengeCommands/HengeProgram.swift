@@ -9,7 +9,7 @@ package import Settings
 // for a task polls the cluster (`DrainFollower`), so the task outlasts a lost connection or an interrupted command. The
 // node computes health, previews and rates; commands only format them for the terminal.
 
-/// The program `henge`, but for the node itself, which the context's `start` runs.
+/// The program `henge`, except for the node itself, which the context's `start` runs.
 package enum HengeProgram {
     /// Runs one command.
     ///
@@ -44,7 +44,7 @@ package enum HengeProgram {
         }
     }
 
-    /// A word in the place of a command that is none, with a guess at the one that was meant.
+    /// Detects an unknown command, and suggests the closest known one.
     private static func strangeCommand(
         _ words: ArraySlice<String>,
         of parent: any ParsableCommand.Type

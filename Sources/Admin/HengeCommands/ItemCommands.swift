@@ -16,7 +16,7 @@ struct KeyOptions: ParsableArguments {
     }
 }
 
-/// Shows what the owners have of a key.
+/// Shows a key's metadata at each of its owners.
 struct KeyView: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "key",

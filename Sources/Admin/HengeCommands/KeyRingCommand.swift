@@ -182,7 +182,7 @@ struct KeyRingCommand: ParsableCommand {
             return .done
         }
 
-        /// Asks until nobody is named any more.
+        /// Polls until no member is left to wait for.
         private func wait(
             _ asked: AdminClient,
             _ context: CommandContext,

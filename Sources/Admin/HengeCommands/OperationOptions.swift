@@ -8,10 +8,10 @@ struct OperationOptions: ParsableArguments {
     @Flag(name: .shortAndLong, help: "skip the confirmation prompt") var yes = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
-    /// Whether somebody is asked. A program that calls has decided already.
+    /// Whether to prompt for confirmation. Scripts are not prompted.
     func asks(in context: CommandContext) -> Bool { !yes && output == .table && context.isTerminal }
 
-    /// Whether to go on: false after a dry run. Throws for a no, and for a refusal before any question.
+    /// Whether to proceed; false after a dry run. Throws if the user declines, or the node would refuse.
     ///
     /// - Parameter role: what the operation needs.
     func approve(

@@ -13,7 +13,7 @@ enum PortGuess {
     static func advice(for address: HostAndPort) async -> String {
         for (below, name) in neighbours where address.port <= .max - below {
             let guess = HostAndPort(host: address.host, port: address.port + below)
-            // The usual one is named unseen: it is on loopback by default, and silent to other hosts.
+            // The default port is suggested without a probe: it is usually on loopback, so a remote probe fails.
             let isLikely = guess.port == ClientOptions.defaultPort ? true : await isAdminPort(guess)
             if isLikely { return "this is probably \(name); try -n \(guess)" }
         }
@@ -23,7 +23,7 @@ enum PortGuess {
             """
     }
 
-    /// Asks without a token: nobody has said that whoever is there may see it.
+    /// Sends no token, because the user has not chosen to trust this address.
     private static func isAdminPort(_ address: HostAndPort) async -> Bool {
         let request = HTTPClient.Request(method: "GET", target: "/version")
         let reply = try? await HTTPClient.send(request, to: .address(address), milliseconds: probeMilliseconds)

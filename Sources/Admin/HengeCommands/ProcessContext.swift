@@ -38,7 +38,7 @@ extension CommandContext {
         context.isErrorTerminal = isatty(STDERR_FILENO) == 1
         context.size = Screen.processSize
         context.hasReader = {
-            // Errors and hang-ups are told without being asked for.
+            // poll reports errors and hang-ups even if no events are requested.
             var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
             return poll(&output, 1, 0) <= 0
         }

@@ -27,7 +27,7 @@ struct Reload: ContextCommand {
 }
 
 extension AdminClient {
-    /// - Parameter context: where nobody answers, asks again as often as that says; nil: asks once.
+    /// - Parameter context: gives the retry interval while the node is unreachable; nil tries only once.
     fileprivate func reload(waitingIn context: CommandContext?) async throws -> ReloadReport {
         while true {
             do throws(CommandError) {

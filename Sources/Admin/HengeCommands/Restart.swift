@@ -24,7 +24,7 @@ struct Restart: ContextCommand {
     @Flag(help: "return as soon as the restart has started") var detach = false
     @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
-    /// How long the task may be out of sight before the command gives up.
+    /// How long the task's state may be unavailable before the command gives up.
     private static let silenceSecondsMax = 15
     private static let pollMilliseconds = 50
 

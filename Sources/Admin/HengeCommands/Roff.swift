@@ -2,7 +2,7 @@
 struct Roff {
     private(set) var text = ""
 
-    /// Characters that mean something to the formatter, as themselves.
+    /// Escapes the characters that are special to the formatter.
     static func plain(_ text: some StringProtocol) -> String {
         let escaped = String(text).replacing("\\", with: "\\e").replacing("-", with: "\\-")
         return escaped.hasPrefix(".") || escaped.hasPrefix("'") ? "\\&" + escaped : escaped
@@ -12,7 +12,7 @@ struct Roff {
 
     static func italic(_ text: String) -> String { "\\fI\(plain(text))\\fR" }
 
-    /// An argument of a macro.
+    /// Quotes a macro argument.
     static func quoted(_ text: String) -> String { "\"" + plain(text).replacing("\"", with: "\\(dq") + "\"" }
 
     /// `Run a node.` as `run a node`.
@@ -20,14 +20,14 @@ struct Roff {
         (sentence.prefix(1).lowercased() + sentence.dropFirst()).replacing(/\.$/, with: "")
     }
 
-    /// Something that holds macros already.
+    /// Appends a line that is already roff.
     mutating func line(_ line: String) { text += line + "\n" }
 
     mutating func section(_ title: String) { line(".SH \(Self.quoted(title))") }
 
     mutating func paragraph(_ paragraphs: String) {
         for paragraph in paragraphs.split(separator: "\n\n") {
-            // A heading begins one already.
+            // A heading already starts a paragraph.
             if !endsInHeading { line(".PP") }
             for part in paragraph.split(separator: "\n") { line(Self.plain(part)) }
         }

@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// Shows the cluster, or waits until it is well.
+/// Shows the cluster, or waits until it has settled.
 struct Status: ContextCommand {
     enum Form: String, ExpressibleByArgument, CaseIterable {
         case table

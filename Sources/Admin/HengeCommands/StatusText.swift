@@ -4,7 +4,7 @@ import Settings
 
 /// `henge status` as text.
 struct StatusText {
-    /// A terminal shows a row for each of so many members, however few rows it has.
+    /// `henge status` lists all members of a cluster up to this size, however few rows the terminal has.
     static let membersMax = 24
 
     let status: ClusterStatus
@@ -14,7 +14,7 @@ struct StatusText {
     /// Also addresses, zones and weights; the table is whole then, however wide.
     var isWide = false
 
-    /// The health, a line for each member, the slices, the tasks. Where rows are short, members that are up give way.
+    /// The health, a line for each member, the slices and the tasks. If rows run out, members that are up are omitted.
     func lines(rowsMax: Int = .max) -> [Line] {
         let (head, wholeFoot) = (head, foot())
         // In a large cluster, one warning for each node would leave no row for the members.
@@ -62,7 +62,7 @@ struct StatusText {
             let numbers =
                 [member.$primaries, member.$copies, member.$items].map { $0.map(Readable.count) ?? "-" }
                 + [Self.memory(member)] + (status.hasDiskTier ? [Self.disk(member)] : [])
-            // What one that is down told last is with others by now.
+            // The last counts of a member that is down are stale: other members have its slices by now.
             let row =
                 [Self.name(member, in: status), Self.state(member)]
                 + numbers.map { member.liveness == .down ? "-" : $0 }
@@ -96,7 +96,7 @@ struct StatusText {
             + status.tasks.flatMap { TaskText.summary($0, now: now, columns: columns) }
     }
 
-    /// A head and a line for each member, with whole names and plain numbers.
+    /// A header and a line for each member, with full names and plain numbers.
     static func tabSeparated(_ status: ClusterStatus) -> String {
         let head = [
             "node", "state", "primaries", "copies", "items", "bytes", "memory", "address", "admin", "zone", "weight",
@@ -119,7 +119,7 @@ struct StatusText {
 
     // MARK: - Parts
 
-    /// How the node says that the cluster stands, why, what may fail, and what to do.
+    /// The health summary, its cause, the failure tolerance and the advice.
     static func healthLines(_ status: ClusterStatus, columns: Int) -> [Line] {
         guard let health = status.health else {
             let text = "\(status.node) has stopped, or runs an older release that does not report health"
@@ -175,7 +175,7 @@ struct StatusText {
         member.name + (member.name == status.node ? " *" : "")
     }
 
-    /// What a member says of itself while it lives, else what others say of it.
+    /// A member's lifecycle while it is alive, and otherwise its liveness.
     static func state(_ member: MemberStatus) -> String {
         if member.stopped == true { return "stopped, expected back" }
         guard member.liveness == .alive || member.lifecycle == .left else { return member.liveness.rawValue }
@@ -193,7 +193,7 @@ struct StatusText {
         return reason + "; resumes in \((left + 999) / 1000) s, or run 'henge brake release'"
     }
 
-    /// `1.0`, `0.125`, `witness`; what is no weight at all is shown as 0.
+    /// `1.0`, `0.125`, `witness`; an invalid weight is shown as 0.
     private static func weight(_ value: Double) -> String {
         if value == 0 { return "witness" }
         return Units.decimal(thousandths: value > 0 && value <= 1e6 ? Int((value * 1000).rounded()) : 0)
@@ -201,7 +201,7 @@ struct StatusText {
 }
 
 extension MemberStatus {
-    /// Whether it has arrived, lives, and is to stay.
+    /// Whether it has joined, is alive, and is neither leaving nor stopped.
     var isUp: Bool { lifecycle == .up && liveness == .alive && stopped != true }
 
     var isImpaired: Bool { impairment != nil || diskTier?.isImpaired == true }

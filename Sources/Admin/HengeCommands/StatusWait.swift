@@ -2,7 +2,7 @@ import AdminServer
 import ArgumentParser
 import ClusterCore
 
-/// `henge status --wait`: what is waited for, and the waiting.
+/// Implements `henge status --wait`.
 struct StatusWait {
     enum Goal: String, ExpressibleByArgument, CaseIterable {
         /// Until every member is up and every slice is where it belongs.
@@ -15,7 +15,7 @@ struct StatusWait {
     struct Want: Hashable {
         /// What follows "waiting for".
         var what: String
-        /// How it stands.
+        /// The current progress.
         var detail: String
     }
 
@@ -47,7 +47,7 @@ struct StatusWait {
         return Want(what: "the cluster", detail: status.health?.sentence ?? "the cluster is not stable yet")
     }
 
-    /// The first status that leaves nothing to wait for. Says what it waits for, and now and then how that goes.
+    /// Polls until the condition is met, and returns that status. Prints what it waits for, and periodic progress.
     func run(_ asked: AdminClient, in context: CommandContext) async throws -> ClusterStatus {
         var wanted = Want(what: "a response", detail: "no node responded")
         var told: Want?
@@ -66,7 +66,7 @@ struct StatusWait {
                     return status
                 }
             } catch {
-                // A node that starts does not listen yet. The last request, cut short, tells nothing new.
+                // A starting node does not listen yet, and the deadline may cut the last request short.
                 guard error.status == .unreachable || error.status == .timedOut else { throw error }
                 if error.status == .unreachable { wanted = Want(what: "a response", detail: error.description) }
             }

@@ -32,7 +32,7 @@ enum TaskText {
         return parts.compactMap { $0 }.joined(separator: "  ")
     }
 
-    /// How far it is; or how it ended and when, so that it is not taken for news.
+    /// Its progress; or its result and when it ended, so that an old task is not mistaken for a new one.
     static func state(_ task: TaskReport, now: UInt64) -> String {
         let ended = task.endedUnixMilliseconds.map { " " + CompactText.ago($0, now: now) } ?? ""
         let parts = [

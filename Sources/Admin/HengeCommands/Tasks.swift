@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// Shows what the cluster does and did at length.
+/// Shows running and finished tasks.
 struct Tasks: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "tasks",

@@ -8,7 +8,7 @@ package enum ClusterKeyText {
 
     package static func text(of key: ClusterKey) -> String { Data(key.material).base64EncodedString() }
 
-    /// Reads a key; nil for what is none.
+    /// Parses a key; nil if the text is not one.
     package static func key(_ text: String) -> ClusterKey? {
         let words = Array(TextFile.words(of: text).joined())
         guard words.count == 1 else { return nil }

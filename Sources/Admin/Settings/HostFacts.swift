@@ -67,7 +67,7 @@ package struct HostFacts: Hashable, Sendable {
         return facts
     }
 
-    /// The start of a file of the kernel's; empty where there is none.
+    /// The start of a kernel pseudo-file; empty if it does not exist.
     private static func read(_ path: String) -> String {
         guard let file = fopen(path, "r") else { return "" }
         defer { fclose(file) }
@@ -76,14 +76,14 @@ package struct HostFacts: Hashable, Sendable {
         return String(decoding: bytes.prefix(count), as: UTF8.self)
     }
 
-    /// Where a node of that name keeps its state unless it is told otherwise.
+    /// The default data directory of a node with that name.
     package func dataDirectory(forNode node: String) -> String {
         // systemd separates several directories by colons; the first is the unit's own.
         if let first = stateDirectory?.split(separator: ":").first { return String(first) }
         return "\(stateParent)/\(node)"
     }
 
-    /// Where a node's administrators find it, unless it is told otherwise: beside other sockets of its unit, or with its state.
+    /// The default admin socket: in the unit's runtime directory, or else in the data directory.
     func adminSocket(dataDirectory: String) -> String {
         "\(runtimeDirectory ?? dataDirectory)/\(NodeSettings.adminSocketName)"
     }

@@ -204,7 +204,7 @@ package struct MemcachedOptions: Sendable {
             let text = listener.address
             let place = text == "none" ? nil : HostAndPort(text, defaultPort: port ?? 11211)
             if place?.port == 0 { continue }
-            // What is no address stays as it is, for the error message.
+            // An invalid address stays as it is, for the error message.
             let full = Int(text) == nil || text == "0" ? place?.description ?? text : text
             var all = [full]
             if let place, place.host == "*", hasIPv6 { all.append("[::]:\(place.port)") }

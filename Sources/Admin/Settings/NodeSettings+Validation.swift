@@ -79,7 +79,7 @@ extension NodeSettings {
         return list.all
     }
 
-    /// What works but is worth a line at the start.
+    /// Warnings to log at startup about settings that are valid but questionable.
     package var warnings: [String] {
         var warnings = PrefixAdvice.warnings(for: cacheAside)
         if tlsListen.isEmpty, tlsCertificate != nil {
@@ -181,7 +181,7 @@ extension NodeSettings {
         )
     }
 
-    /// Two listeners on one TCP port fail with "address in use" at a time when nobody can tell them apart any more.
+    /// Two listeners on one TCP port would fail later with "address in use", which does not identify the settings.
     private func checkListeners(_ list: inout FaultList) {
         let cluster = isGateway ? [] : [("cluster.listen", clusterListen)]
         let places =
@@ -213,7 +213,7 @@ extension NodeSettings {
         }
     }
 
-    /// A node that tells others an address where they cannot reach it joins, and is declared down for ever after.
+    /// A node that advertises an unreachable address can join, but is then permanently marked as down.
     private func checkAdvertised(_ list: inout FaultList) {
         if let advertise {
             list.check(

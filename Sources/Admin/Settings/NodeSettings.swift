@@ -16,36 +16,36 @@ package struct NodeSettings: Hashable, Sendable {
     /// Where the node keeps its id and generation, a few kilobytes. The caller creates it if it is missing.
     package var dataDirectory: String
 
-    /// Where memcache clients connect, TCP in the clear. At most `listenersMax` places; none where all that is left is
-    /// encrypted or on this host.
+    /// Where memcache clients connect by unencrypted TCP. At most `listenersMax` addresses; empty if clients use only
+    /// TLS or a unix socket.
     package var clientListen = [HostAndPort(host: "0.0.0.0", port: 11211)]
 
     /// Where memcache clients connect by TLS. At most `listenersMax` places; needs certificate and key.
     package var tlsListen: [HostAndPort] = []
 
-    /// PEM files: the certificate that clients are shown, with those between it and a root; and its private key.
+    /// PEM files: the certificate chain presented to clients, and its private key.
     package var tlsCertificate: String?
     package var tlsKey: String?
 
-    /// A PEM file with those whose certificates clients may show, or must where there is no users file. Nil: nobody is asked.
+    /// The CA file (PEM) for client certificates, which are required without a users file. Nil: none are requested.
     package var tlsClientAuthority: String?
 
-    /// The oldest version of TLS that is spoken.
+    /// The minimum TLS version.
     package var tlsMinimum = TLSVersion.v12
 
-    /// A path where clients on this host connect, for half of what TCP costs; and the permissions of the file there: who may
-    /// write to it may connect.
+    /// The path of a unix socket for local clients, which costs half as much as TCP, and its file mode. Connecting
+    /// needs write permission.
     package var unixSocket: String?
     package var unixMode = 0o700
 
-    /// The file that says who may use the cache, the same on all nodes. Nil: whoever reaches the node.
+    /// The file of client users, the same on all nodes. Nil: no login is required.
     package var usersFile: String?
 
     /// Where the other nodes connect, UDP and TCP on one port.
     package var clusterListen = HostAndPort(host: "0.0.0.0", port: 11212)
 
-    /// Where `henge` commands, probes and scrapers connect, by HTTP. On loopback whoever comes may read; all else needs a
-    /// token.
+    /// Where `henge` commands, probes and scrapers connect, by HTTP. Callers on loopback may read; everything else
+    /// needs a token.
     package var adminListen = HostAndPort(host: "127.0.0.1", port: 11213)
 
     /// The socket of the node's administrators, who may do everything there.
@@ -53,31 +53,31 @@ package struct NodeSettings: Hashable, Sendable {
     /// The permissions of its file. A unit's is open to its group.
     package let adminSocketMode: UInt32
 
-    /// The file that says who may do what at the admin port, the same on all nodes.
+    /// The file of admin tokens and their roles, the same on all nodes.
     package var tokensFile: String?
 
-    /// PEM files: the certificate that the admin port shows, and its private key. Nil: it speaks HTTP in the clear.
+    /// PEM files: the admin port's certificate and its private key. Nil: unencrypted HTTP.
     package var adminCertificate: String?
     package var adminKey: String?
 
-    /// Have the admin port open beyond loopback without TLS and tokens, and let whoever reaches it read.
+    /// Allows the admin port to listen beyond loopback without TLS and tokens, with read access for anyone.
     package var isAdminInsecure = false
 
     /// Another port beside `adminListen`, for probes and scrapers only, who need no token there.
     package var metricsListen: HostAndPort?
 
-    /// What stands before the first of these in a key is its prefix, by which requests are counted. ASCII.
+    /// The ASCII character whose first occurrence ends a key's prefix, by which requests are counted.
     package var prefixSeparator = UInt8(ascii: ":")
 
     /// The address or name, without a port, by which other nodes reach this one. Nil: the local end of the route to
     /// the first seed.
     package var advertise: String?
 
-    /// The name of the cluster. Nodes of another name are not talked to. 1 to 63 bytes.
+    /// The name of the cluster. Nodes with another cluster name are rejected. 1 to 63 bytes.
     package var clusterName = "henge"
 
-    /// The file with the cluster key, 32 bytes in base64: whoever has it is a member. Nil: nodes talk in the clear, and
-    /// on loopback only unless `isInsecure`. It counts until the node has joined; then the data directory has the keys.
+    /// The file with the cluster key (32 bytes in base64), which grants membership. Nil: cluster traffic is
+    /// unencrypted, and on loopback only unless `isInsecure`. After joining, the keys in the data directory apply.
     package var clusterKeyFile: String?
     /// The file with the keys of the gateways that may connect, the same on all nodes.
     package var gatewaysFile: String?
@@ -102,8 +102,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// Nodes to ask for the cluster, by name or address; resolved again while the node is alone. At most `seedsMax`.
     package var seeds: [HostAndPort] = []
 
-    /// Successors that hold a replica of every item beside the primary. 0 to 4. Each one more survives one more failure
-    /// at the same time, and costs its share of memory and one more acknowledgement a write.
+    /// Replicas of each item in addition to the primary, 0 to 4. Each tolerates one more simultaneous failure, and
+    /// costs its share of memory and one more acknowledgement per write.
     package var replicas = 1
 
     /// Memory for items, their index included, in bytes. At least `memoryBytesMin`, at most `memoryBytesAvailable`.
@@ -128,8 +128,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// Client connections at a time; further ones are refused. 1 to 1,000,000.
     package var maxConnections = 1024
 
-    /// How long a client may be silent before it is disconnected, in seconds; 0 is for ever. 0 to 86,400. Shorter frees
-    /// connections that nobody uses, and disconnects pools of clients that keep some in reserve.
+    /// How long a client may be idle before it is disconnected, in seconds: 0 (no limit) to 86,400. A shorter time
+    /// frees unused connections, but also closes the spare connections of client pools.
     package var idleTimeoutSeconds = 0
     package var readTimeoutMilliseconds: UInt64 = 5000
     package var writeTimeoutMilliseconds: UInt64 = 5000
@@ -153,7 +153,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var reads = ReadPlace.primary
 
     /// The failure domain (rack, room, power line): replicas go to distinct zones where there are enough. At most 63
-    /// bytes; empty: the node stands for itself.
+    /// bytes; empty: the node is its own failure domain.
     package var zone = ""
 
     /// The node's share of the slices relative to others, in thousandths: 1000 is a weight of 1.0. 1 to 100,000.
@@ -163,8 +163,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// of any one of the three.
     package var isWitness = false
 
-    /// How long an absent node's replicas are waited for before they are made anew elsewhere, in seconds. 0 to 86,400.
-    /// Longer spares traffic at restarts, shorter closes the time with a replica too few.
+    /// How long a node may be down before its slices are re-replicated, in seconds: 0 to 86,400. A longer delay saves
+    /// traffic at restarts, and a shorter one reduces the time that slices are under-replicated.
     package var rereplicationDelaySeconds = 30
     /// The limit on received resync data; 0 is none.
     package var rebalanceBytesPerSecond = 0
@@ -234,7 +234,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// Shards for each worker, enough that two workers seldom want the same one.
     package static let shardsPerWorker = 4
 
-    /// These settings with no more than a witness needs, whatever they say: nodes may share one file.
+    /// These settings reduced to what a witness needs, so that it can share a settings file with other nodes.
     package var reducedToWitness: NodeSettings {
         var settings = self
         settings.clientListen = []
@@ -248,7 +248,7 @@ package struct NodeSettings: Hashable, Sendable {
         return settings
     }
 
-    /// Takes what may change while a node runs.
+    /// Copies the settings that can be reloaded.
     package mutating func takeLive(from newer: NodeSettings) {
         for setting in SettingsTable.all where setting.reload == .value { setting.field.copy(newer, &self) }
     }
@@ -280,7 +280,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var shardCountMax: Int { max(1, memoryBytes / max(Self.shardBytesMin, 2 * itemBytesMax)) }
 }
 
-/// Versions of TLS; older ones are not spoken.
+/// Versions of TLS; older ones are not supported.
 package enum TLSVersion: String, CaseIterable, Hashable, Sendable {
     case v12 = "1.2"
     case v13 = "1.3"
@@ -307,7 +307,7 @@ package enum GossipTransport: String, CaseIterable, Hashable, Sendable {
 
 /// What the first SIGTERM does; a second one ends at once.
 package enum StopPolicy: String, CaseIterable, Hashable, Sendable {
-    /// Passes on what it holds to successors that have a replica; about a second, nothing is copied.
+    /// Hands off its slices to their replicas. This takes about a second and copies no items.
     case handOff = "hand-over"
     /// Moves every replica elsewhere and leaves the cluster.
     case drain

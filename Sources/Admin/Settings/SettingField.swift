@@ -9,7 +9,7 @@ struct SettingField: Sendable {
     let valueName: String
     /// The value as the file writes it.
     let show: @Sendable (NodeSettings) -> String
-    /// Throws what is wrong with the value, without saying where it came from.
+    /// Throws if the value is invalid. The error does not include its origin.
     let apply: @Sendable (SettingValue, inout NodeSettings) throws(SettingsError) -> Void
     let copy: @Sendable (_ from: NodeSettings, _ to: inout NodeSettings) -> Void
     /// Nil if the value is not a path.

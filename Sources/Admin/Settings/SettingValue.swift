@@ -35,7 +35,7 @@ package enum SettingValue: Hashable, Sendable {
         }
     }
 
-    /// One that a key of the text protocol may have.
+    /// A character that is valid in a key of the text protocol.
     func asCharacter() throws(SettingsError) -> UInt8 {
         let bytes = Array(try asString().utf8)
         guard bytes.count == 1, (0x21...0x7e).contains(bytes[0]) else {

@@ -5,7 +5,7 @@ package struct SettingsFile: Sendable {
     /// The name for messages, as the operator gave it.
     package let name: String
     private(set) var values: [(setting: Setting, value: SettingValue, place: String)] = []
-    /// Keys that there are not, with guesses at the ones that were meant.
+    /// Unknown keys, each with a suggested correction.
     private(set) var faults: [SettingsError] = []
 
     /// The largest file that is read, in bytes.
@@ -13,7 +13,7 @@ package struct SettingsFile: Sendable {
 
     /// Reads a TOML document.
     ///
-    /// Throws `file:line:column: …` for what is no TOML. Keys that do not exist are `faults`.
+    /// Throws `file:line:column: …` for invalid TOML. Keys that do not exist are `faults`.
     package init(name: String, text: String) throws(SettingsError) {
         self.name = name
         guard !text.utf8.contains(0) else { throw SettingsError("\(name): invalid TOML: contains a NUL byte") }
@@ -92,7 +92,7 @@ package struct SettingsFile: Sendable {
     }
 }
 
-/// Where keys stand in a TOML text. The parser keeps positions of errors only; this finds the plain forms
+/// Key positions in a TOML text. The parser keeps positions of errors only; this finds the plain forms
 /// (`[section]`, `key = …`, `section.key = …`), and nothing where a document is written another way.
 private struct KeyPositions {
     private var positions: [String: (line: Int, column: Int)] = [:]

@@ -89,7 +89,7 @@ package struct SettingsLayers: Sendable {
     /// Variables that the programs read themselves.
     private static let reservedNames: Set<String> = ["HENGE_NODE", "HENGE_TOKEN", "HENGE_CA"]
 
-    /// Lays the layers over each other and checks the result. Throws the first of `faults`.
+    /// Merges the layers and checks the result. Throws the first of `faults`.
     package func resolve() throws(SettingsError) -> ResolvedSettings {
         let (resolved, faults) = examine()
         if let first = faults.first { throw first }
@@ -154,7 +154,7 @@ package struct SettingsLayers: Sendable {
         return .string(name[...slash] + path)
     }
 
-    /// Variables that look like settings and are none.
+    /// Variables that look like settings, but match none.
     private var strangeNames: [SettingsError] {
         let known = SettingsTable.all.map(\.environmentName)
         return environment.keys.sorted().filter { $0.hasPrefix("HENGE_") }.compactMap { name in
@@ -202,7 +202,7 @@ package struct ResolvedSettings: Sendable {
         self.layers = layers
     }
 
-    /// What works but is worth a line at the start.
+    /// Warnings to log at startup.
     package var warnings: [String] { notes + settings.warnings }
 
     package var flags: NodeFlags {
@@ -239,7 +239,7 @@ package struct ResolvedSettings: Sendable {
         values(in: settings).filter { if case .derived = origins[$0.key] { origins[$0.key] != .disk } else { false } }
     }
 
-    /// Takes from newer settings what may change while a node runs.
+    /// Copies the reloadable settings from `newer`.
     ///
     /// - Returns: the keys whose values have changed, and those that wait for a restart.
     package mutating func takeLive(from newer: ResolvedSettings) -> (taken: [String], waiting: [String]) {

@@ -1,10 +1,10 @@
 /// Guesses what a mistyped word was meant to be.
 package enum Spelling {
-    /// The longest word that is compared, in bytes; longer ones are no typing errors.
+    /// The longest word that is compared, in bytes; longer ones are not treated as typos.
     private static let wordBytesMax = 64
 
     /// The candidate nearest to `word`, nil where none is near: at most two typing errors, or a third of the word's
-    /// length. The first of equals.
+    /// length. The first candidate wins a tie.
     package static func nearest(to word: String, among candidates: some Sequence<String>) -> String? {
         guard word.utf8.count <= wordBytesMax else { return nil }
         var best: (distance: Int, candidate: String)?

@@ -1,11 +1,11 @@
-/// Refuses texts over which the TOML library would end the process. It takes for impossible what TOML 1.0 forbids: that in a list
-/// `}` follows a bracket or a comma, that a section's name begins with anything but a key's characters, and that other than ASCII
-/// stands outside of strings and comments.
+/// Rejects input that would crash the TOML library. The library traps on three things that TOML 1.0 forbids: `}` after
+/// a bracket or a comma in an array, a section name that does not begin with a key character, and non-ASCII characters
+/// outside strings and comments.
 struct TOMLGuard {
     private let scalars: [Unicode.Scalar]
     private var index = 0
 
-    /// What is wrong, as `:line:column: …`; nil where the library may read on.
+    /// The error, as `:line:column: …`; nil if the text is safe to parse.
     static func fault(in text: String) -> String? {
         var guardian = TOMLGuard(scalars: Array(text.unicodeScalars))
         return guardian.scan()
@@ -16,7 +16,7 @@ struct TOMLGuard {
     }
 
     private mutating func scan() -> String? {
-        // What stood before, but for blanks and comments; and how many lists and tables are open.
+        // The previous character, ignoring blanks and comments, and the nesting depth of arrays and tables.
         var (before, depth): (Unicode.Scalar, Int) = ("\n", 0)
         var isLineEmpty = true
         while index < scalars.count {
@@ -46,7 +46,7 @@ struct TOMLGuard {
         return nil
     }
 
-    /// Whether a name can begin after the bracket, or two, that stand here.
+    /// Whether a section name can begin after the one or two brackets at this position.
     private var isSection: Bool {
         let rest = scalars[(index + 1)...]
         guard let first = (rest.first == "[" ? rest.dropFirst() : rest).first(where: { $0 != "\t" && $0 != " " })

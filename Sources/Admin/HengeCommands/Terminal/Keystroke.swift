@@ -12,7 +12,7 @@ enum Keystroke: Hashable, Sendable {
         "\u{1b}": .escape, "\u{3}": .interrupt,
     ]
 
-    /// Those in what a terminal sent. The sequence of a key that means nothing here is dropped whole.
+    /// Parses terminal input. An unknown escape sequence is dropped entirely.
     static func all(in input: String) -> [Keystroke] {
         input.matches(of: /(?s)\e[\[O][0-9;]*.|./).compactMap { match in
             named[match.output] ?? match.output.first.flatMap { $0 < " " ? nil : .character($0) }

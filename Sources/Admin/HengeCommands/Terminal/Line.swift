@@ -1,6 +1,6 @@
-/// A line for people. Whatever it is made of, it cannot steer a terminal.
+/// A line of output for people. Its text is sanitized, so it cannot inject terminal control sequences.
 struct Line: Hashable, Sendable {
-    /// By ECMA-48's numbers. It only stresses what the words say.
+    /// Raw values are ECMA-48 codes. Colour only adds emphasis, and never carries meaning alone.
     enum Tint: Int, Sendable {
         case bold = 1
         case faint = 2
@@ -25,7 +25,7 @@ struct Line: Hashable, Sendable {
         return "\u{1b}[\(tint.rawValue)m\(text)\u{1b}[0m"
     }
 
-    /// A sentence behind a label, in as many lines as it needs; all begin below its first word, if there is room.
+    /// A label and a sentence, wrapped with a hanging indent if there is room.
     static func sentence(_ text: String, label: String = "", _ tint: Tint? = nil, columns: Int) -> [Line] {
         let indent = PlainText.width(label)
         if indent > columns / 4 * 3 { return sentence(label + text, tint, columns: columns) }
@@ -39,7 +39,7 @@ struct Line: Hashable, Sendable {
         PlainText.filled(facts.map(PlainText.safe), separator: "   ", to: columns).map { Line($0) }
     }
 
-    /// Sentences below each other, each behind its label; those that are nil are left out.
+    /// A list of labelled sentences. Entries without a text are omitted.
     static func list(_ entries: [(label: String, text: String?)], columns: Int) -> [Line] {
         let indent = (entries.map { PlainText.width($0.label) }.max() ?? 0) + 2
         return entries.flatMap { label, text in
@@ -53,14 +53,14 @@ extension [Line] {
 }
 
 extension CommandContext {
-    /// On terminals only, and as no-color.org has it.
+    /// Only on terminals, and subject to `NO_COLOR` (no-color.org).
     var isInColour: Bool { isOutputTerminal && environment["NO_COLOR", default: ""].isEmpty && !isTerminalDumb }
 
     var isTerminalDumb: Bool { environment["TERM"] == "dumb" }
 
     func show(_ lines: [Line]) { output(lines.rendered(inColour: isInColour)) }
 
-    /// Writes a report: for programs as it is, for people as the lines that it makes in so many columns.
+    /// Prints a report as JSON, or as lines that fit the terminal's width.
     func show(_ report: some Encodable, as form: OutputForm, lines: (_ columns: Int) -> [Line]) throws(CommandError) {
         switch form {
         case .json: output(try JSONText.render(report))
@@ -68,7 +68,7 @@ extension CommandContext {
         }
     }
 
-    /// Says something on standard error: in one line, unless somebody reads it on a terminal.
+    /// Prints a message to standard error. It is wrapped only on a terminal.
     func remark(_ text: String) {
         let columns = isOutputTerminal && isErrorTerminal ? size().columns : .max
         complain(Line.sentence(text, label: "henge: ", columns: columns).rendered())

@@ -1,6 +1,6 @@
 private import Synchronization
 
-/// What fills a terminal, and follows the cluster.
+/// A full-screen view that updates with the cluster.
 protocol LiveView {
     associatedtype Report: Sendable
 
@@ -9,11 +9,11 @@ protocol LiveView {
     mutating func lines(_ report: Report, size: Screen.Size) -> [Line]
 }
 
-/// Shows a view until it is left. Asking goes on beside drawing: a node that hangs holds up neither keys nor a resize.
+/// Shows a view until the user quits. Polling runs concurrently, so a hung node delays neither keys nor resizing.
 struct LiveScreen {
-    /// Between two looks at the keys and the terminal's size.
+    /// How often the keyboard and the terminal's size are checked.
     private static let tick = Duration.milliseconds(50)
-    /// A report is called old from this age on, also where the question for the next has not failed yet.
+    /// A report of this age is marked as stale, even if the request for the next has not failed yet.
     private static let freshSecondsMax = 4
 
     private let screen: Screen
@@ -39,14 +39,14 @@ struct LiveScreen {
         }
     }
 
-    /// All that a picture depends on, but the view.
+    /// Everything except the view that determines what is drawn.
     private struct Drawn: Equatable {
         var time: ContinuousClock.Instant
         var warning: String?
         var size: Screen.Size
     }
 
-    /// - Parameter next: asks for the report that follows one.
+    /// - Parameter next: fetches the next report, given the previous one.
     func show<View: LiveView, Report>(
         _ view: View,
         first: Report,
@@ -54,7 +54,7 @@ struct LiveScreen {
         next: @escaping @Sendable (Report) async throws -> Report
     ) async throws -> ExitStatus where View.Report == Report {
         let latest = Mutex(News(report: first))
-        // No child task: leaving must not wait for an answer.
+        // Not a child task, because quitting must not wait for a response.
         let asking = Task { [context] in
             while (try? await Task.sleep(for: context.refreshInterval)) != nil {
                 do {
@@ -89,10 +89,10 @@ struct LiveScreen {
         let warning = due.warning.map { Line.sentence($0, label: "STALE DATA ", .red, columns: columns) } ?? []
         var lines = content(Screen.Size(columns: columns, rows: max(1, rows - warning.count)))
         if !warning.isEmpty { lines = warning + lines.map { Line($0.text, .faint) } }
-        // Every row is written over, as to clear the screen would flicker.
+        // Every row is overwritten, because clearing the screen would flicker.
         let picture = (0..<rows).map { row in
             let line = row < lines.count ? lines[row].cut(to: columns) : Line("")
-            // Behind a full line the cursor stays on its last character, which would be erased.
+            // After a full line the cursor stays on its last character, which would be erased.
             let erase = PlainText.width(line.text) < columns ? "\u{1b}[K" : ""
             return "\u{1b}[\(row + 1)H" + line.rendered(inColour: context.isInColour) + erase
         }

@@ -1,12 +1,12 @@
 /// Text measured in the columns of a terminal.
 enum PlainText {
-    /// Unicode's East Asian Wide and Fullwidth, by whole blocks: to take a character for too wide breaks no line.
+    /// Unicode's East Asian Wide and Fullwidth, by whole blocks. Overestimating a width never overflows a line.
     private static let wideScalars: [ClosedRange<UInt32>] = [
         0x1100...0x115f, 0x2329...0x232a, 0x2e80...0xa4cf, 0xa960...0xa97f, 0xac00...0xd7a3, 0xf900...0xfaff,
         0xfe10...0xfe6f, 0xff00...0xff60, 0xffe0...0xffe6, 0x16fe0...0x1b2ff, 0x1f200...0x3fffd,
     ]
 
-    /// Keys and names are strangers' bytes: what could steer a terminal, or turn a line around, is shown as `?`.
+    /// Keys and names are untrusted, so characters that could control a terminal or reorder text are shown as `?`.
     static func safe(_ text: String) -> String {
         if text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) { return text }
         let scalars = text.unicodeScalars.map { scalar -> Unicode.Scalar in
@@ -21,7 +21,7 @@ enum PlainText {
     static func width(_ text: String) -> Int { text.unicodeScalars.reduce(0) { $0 + width($1) } }
 
     private static func width(_ scalar: Unicode.Scalar) -> Int {
-        // The selector makes an emoji, of two columns, of a character of one.
+        // This variation selector turns a one-column character into a two-column emoji.
         if scalar.isASCII || scalar == "\u{fe0f}" { return 1 }
         if [.nonspacingMark, .enclosingMark].contains(scalar.properties.generalCategory) { return 0 }
         return scalar.properties.isEmojiPresentation || wideScalars.contains { $0.contains(scalar.value) } ? 2 : 1
@@ -43,7 +43,7 @@ enum PlainText {
         return String(first(name, columns: (columns - 1) / 2)) + "…" + String(end)
     }
 
-    /// In lines that end between words. A 'command in quotes' stays in one where it can, so that it can be copied.
+    /// Wraps between words. A 'command in quotes' stays on one line if possible, so that it can be copied.
     static func wrapped(_ text: String, to columns: Int) -> [String] {
         if width(text) <= columns { return [text] }
         let words = text.matches(of: /'[^']*'[^ ]*|[^ ]+/).flatMap { match in
@@ -52,7 +52,7 @@ enum PlainText {
         return filled(words.flatMap { pieces(of: $0, columns: columns) }, separator: " ", to: columns)
     }
 
-    /// As many of the parts in each line as have room.
+    /// Puts as many parts on each line as fit.
     static func filled(_ parts: [String], separator: String, to columns: Int) -> [String] {
         var lines: [String] = []
         for part in parts {

@@ -2,10 +2,10 @@ private import Glibc
 private import Reactor
 private import Synchronization
 
-/// A terminal that a command has for itself.
+/// A terminal in full-screen use by a command.
 struct Screen: Sendable {
     struct Size: Hashable, Sendable {
-        /// Also what is written for where there is no terminal.
+        /// Also the size that is assumed without a terminal.
         static let usual = Size(columns: 80, rows: 24)
 
         var columns: Int
@@ -44,13 +44,13 @@ extension Screen {
         for number in endingSignals {
             signal(number) { number in
                 Screen.heldSignal.store(number, ordering: .relaxed)
-                // A second one does not wait.
+                // A second signal ends the process at once.
                 signal(number, SIG_DFL)
             }
         }
         cfmakeraw(&settings)
         tcsetattr(STDIN_FILENO, TCSADRAIN, &settings)
-        // A screen of its own, without the cursor, and no line goes on in the next.
+        // Switches to the alternate screen, hides the cursor and disables line wrapping.
         _ = WholeFile.write(Array("\u{1b}[?1049h\u{1b}[?25l\u{1b}[?7l".utf8), to: STDOUT_FILENO)
     }
 
@@ -60,7 +60,7 @@ extension Screen {
         _ = WholeFile.write(Array("\u{1b}[?7h\u{1b}[?25h\u{1b}[?1049l".utf8), to: STDOUT_FILENO)
         for number in endingSignals { signal(number, SIG_DFL) }
         let held = heldSignal.load(ordering: .relaxed)
-        // As a shell tells the end by a signal.
+        // The shell's convention for an exit by signal.
         if held != 0 { exit(128 + held) }
     }
 
@@ -70,7 +70,7 @@ extension Screen {
         guard poll(&input, 1, 0) > 0 else { return [] }
         var bytes = [UInt8](repeating: 0, count: 1024)
         let count = read(STDIN_FILENO, &bytes, bytes.count)
-        // An input that has ended is as good as a wish to leave.
+        // The end of the input counts as a request to quit.
         return count > 0 ? Keystroke.all(in: String(decoding: bytes[..<count], as: UTF8.self)) : [.interrupt]
     }
 }

@@ -1,17 +1,17 @@
 /// A table as terminals show it: columns as wide as they must be, two spaces between them.
 struct TextTable {
-    /// What gives way where there is too little room.
+    /// How a table that is too wide is made to fit.
     enum Fit {
         /// The names in a column are shortened, and up to so many of the last columns are left out.
         case names(column: Int, spare: Int = 0)
-        /// The last column has sentences, which go on in further lines.
+        /// The last column has sentences, which are wrapped.
         case sentences
     }
 
     private static let gap = 2
-    /// Names are made shorter than the first only when no column can be spared, and never shorter than the second.
+    /// Names are cut below `wanted` only when no column can be dropped, and never below `least`.
     private static let nameColumns = (wanted: 16, least: 8)
-    /// With less room beside their row, sentences stand below it.
+    /// With fewer columns left, a sentence goes below its row.
     private static let sentenceColumnsMin = 24
 
     private var rows: [(cells: [String], tint: Line.Tint?)]
@@ -28,16 +28,16 @@ struct TextTable {
         rows.append((row.map(PlainText.safe), tint))
     }
 
-    /// Whole, however wide that is.
+    /// The table without a width limit.
     func rendered() -> String { lines(columns: .max).rendered() }
 
-    /// For programs: a tab between cells, which have none.
+    /// For programs: tab-separated. Cells contain no tabs.
     func tabSeparated() -> String { rows.map { $0.cells.joined(separator: "\t") + "\n" }.joined() }
 
-    /// The head and the rows; no line is wider than `columns`, or ends in a space.
+    /// The header and the rows; no line is wider than `columns`, or ends in a space.
     func lines(columns: Int) -> [Line] { linesByRow(columns: columns).flatMap { $0 } }
 
-    /// The same without the head, for rows that follow others.
+    /// The same without the header, for rows that follow others.
     func body(columns: Int) -> [Line] { linesByRow(columns: columns).dropFirst().flatMap { $0 } }
 
     private func linesByRow(columns: Int) -> [[Line]] {

@@ -1,6 +1,6 @@
 import AdminServer
 
-/// A metric now, and its last hour in a line of bars.
+/// A metric's current value, and a sparkline of its last hour.
 struct HourChart: Sendable {
     static let all = [
         HourChart(title: "requests/s", value: { $0.reads + $0.writes }, text: CompactText.rate),
@@ -12,7 +12,7 @@ struct HourChart: Sendable {
     private static let seconds: UInt64 = 3600
     private static let wholeBars = Array("▁▂▃▄▅▆▇█")
     private static let partialBars = Array("⣀⣤⣶⣿")
-    /// What stands beside the bars takes so many columns.
+    /// The widths of the fields beside the bars.
     private static let (titleColumns, valueColumns, peakColumns) = (12, 7, 15)
 
     let title: String
@@ -31,7 +31,7 @@ struct HourChart: Sendable {
         return Line("\(now)\(chart) 1 h max \(text(peak))")
     }
 
-    /// The mean of each cell's time, from 0 to the greatest.
+    /// Each bar is the mean over its interval, on a scale from 0 to the maximum.
     func bars(_ samples: [HistoryReport.Sample], until end: UInt64, cells: Int) -> String {
         let byAge = Dictionary(grouping: samples) { sample in
             Int(min(end - min(end, sample.unixSeconds), Self.seconds) * UInt64(cells) / Self.seconds)

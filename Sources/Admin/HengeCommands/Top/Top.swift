@@ -24,7 +24,7 @@ struct Top: ContextCommand {
             """
     )
 
-    /// Rows of each list but the nodes' where all is printed once.
+    /// The row limit of each list except the nodes', when the output is printed only once.
     private static let printedRowsMax = 10
 
     @OptionGroup var client: ClientOptions

@@ -11,7 +11,7 @@ struct TopList {
         case observed = "observed prefixes"
     }
 
-    /// What rows are sorted by; a list without that metric stays as it usually is.
+    /// The sort order. A list without that metric keeps its default order.
     enum Order: String, CaseIterable {
         /// Nodes in trouble, the busiest keys and the newest events first.
         case usual = "default"
@@ -21,15 +21,15 @@ struct TopList {
     struct Row {
         var cells: [String]
         var tint: Line.Tint?
-        /// What a filter looks at; nil: all cells, and the row has no name to be sorted by.
+        /// The text that a filter matches. If nil, it matches all cells, and the row is not sorted by name.
         var name: String?
-        /// The greatest comes first.
+        /// Sort keys; rows are in descending order.
         var numbers: [Order: Double] = [:]
     }
 
     let kind: Kind
     private(set) var rows: [Row] = []
-    /// Why there are no rows, where they could not be had.
+    /// The error, if the rows could not be fetched.
     private(set) var trouble: String?
     private let hasDiskTier: Bool
 
@@ -47,7 +47,7 @@ struct TopList {
         }
     }
 
-    /// The head, which says so where there are more, and up to `count` rows.
+    /// The header, which shows whether there are more rows, and up to `count` rows.
     func lines(from first: Int = 0, count: Int, columns: Int) -> [Line] {
         if rows.isEmpty { return [Line("no \(kind.rawValue)" + (trouble.map { ": \($0)" } ?? ""), .faint)] }
         let shown = rows.dropFirst(first).prefix(count)
@@ -55,7 +55,7 @@ struct TopList {
             shown.count == rows.count ? "" : " \(first == 0 ? "" : "\(first + 1)-")\(shown.endIndex)/\(rows.count)"
         var table = table(part: part)
         for row in shown { table.add(row.cells, row.tint) }
-        // Of a sentence the beginning says most.
+        // Sentences are cut at the end, because their beginning matters most.
         return table.lines(columns: kind == .tasks || kind == .events ? .max : columns).map { $0.cut(to: columns) }
     }
 

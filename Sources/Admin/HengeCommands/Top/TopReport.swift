@@ -1,8 +1,8 @@
 import AdminServer
 
-/// All that `henge top` shows. A part that could not be had is missing, and never an older one.
+/// All that `henge top` shows. A part that could not be fetched is omitted, and never replaced by an older one.
 struct TopReport: Sendable {
-    /// Traffic is of a minute and history of an hour, and all nodes work for them: renewed every so many rounds.
+    /// Rounds between refreshes of traffic (a minute of data) and history (an hour), which cost work on every node.
     private static let trafficRounds = 3
     private static let historyRounds = 10
 
@@ -36,7 +36,7 @@ struct TopReport: Sendable {
             every rounds: Int = 1,
             _ last: Result<Part, CommandError>?
         ) async -> Result<Part, CommandError> {
-            // Each refusal is counted and noted by the node, so one is enough.
+            // Do not retry after a refusal, because the node counts and records each one.
             if case .failure(let error) = last, error.status == .refused { return .failure(error) }
             if let last, round % rounds != 0 { return last }
             do { return .success(try await client.get(path)) } catch { return .failure(error) }

@@ -1,7 +1,7 @@
 import AdminServer
 import ClusterCore
 
-/// The screen of `henge top`: what keys have chosen, and what has room.
+/// The screen of `henge top`: its keyboard state and layout.
 struct TopView: LiveView {
     /// Charts are left out where they would leave fewer lines to the lists.
     private static let listLinesMin = 8
@@ -14,12 +14,12 @@ struct TopView: LiveView {
     private var order = TopList.Order.usual
     private var filter = ""
     private var isTyping = false
-    /// The first row that is seen of a list that is shown alone, and how many are.
+    /// The first visible row and the number of visible rows, when one list is shown alone.
     private var window = (first: 0, count: 1)
     /// The lists of features that are off.
     private var hidden: [TopList.Kind] = [.cacheAside, .observed]
 
-    /// What the keys from 1 on show; nil: some of each list.
+    /// The pages for the number keys, from 1. Nil is the overview, with a part of each list.
     private var pages: [TopList.Kind?] { [nil] + TopList.Kind.allCases.filter { !hidden.contains($0) } }
 
     // MARK: - Keys
@@ -112,14 +112,14 @@ struct TopView: LiveView {
         return HourChart.all.map { $0.line(report.overview, samples, columns: columns) }
     }
 
-    /// Those that have something to say. Why there is no traffic is said by the hot keys alone.
+    /// The lists that have rows or an error. Only the hot keys list shows an error of the traffic report.
     private func lists(_ report: TopReport) -> [TopList] {
         TopList.Kind.allCases.map { TopList($0, of: report, order: order, filter: filter) }.filter { list in
             !list.rows.isEmpty || (list.trouble != nil && [.hotKeys, .events].contains(list.kind))
         }
     }
 
-    /// Deals out lines in turns, so that many nodes do not hide the keys, nor many keys the events.
+    /// Assigns lines round-robin, so that many nodes do not hide the keys, nor many keys the events.
     private static func share(_ lines: Int, among lists: [TopList], columns: Int) -> [Line] {
         // An empty line before each list, where that leaves each its head and three rows.
         let gap = lines >= 5 * lists.count ? [Line("")] : []
