@@ -3,19 +3,19 @@ import ClusterLog
 import Raft
 import SliceTable
 
-/// What nodes say to each other about a slice of one item, on a connection.
+/// A replication message about a one-item slice, sent over a connection.
 enum SliceWord {
     case offer(stream: UInt64, epoch: UInt32, watermark: StreamWatermark)
-    /// The sender lacks something before the stream.
+    /// The sender lacks writes from before the stream, and asks for a resync.
     case request(stream: UInt64)
-    /// What was there at a watermark.
+    /// The slice's content at a watermark.
     case content(stream: UInt64, watermark: StreamWatermark, write: Int)
     case write(stream: UInt64, Int)
     case acknowledgement(stream: UInt64, position: UInt64)
     case refusal(stream: UInt64)
-    /// The log dropped the replica with an entry.
+    /// The log entry at that index has removed the replica.
     case dismissal(index: UInt64)
-    /// `writtenAt`: the last entry that the primary knew when it answered a write.
+    /// A handoff. `writtenAt` is the last log entry that the primary knew when it acknowledged a write.
     case yours(epoch: UInt32, writtenAt: UInt64)
 }
 
@@ -26,9 +26,9 @@ struct ModelSlice {
     var write = 0
     /// The position of a write that is not answered yet.
     var unanswered: UInt64?
-    /// The last entry that the node knew when it answered a write, or an earlier primary was; 0: it never did.
+    /// The last log entry known when this node, or an earlier primary, acknowledged a write; 0 if none has.
     var writtenAt: UInt64 = 0
-    /// Since when an answer, or the beginning, waits for replicas.
+    /// Since when a reply, or the start of serving, has waited for replicas.
     var waitingSince: Instant?
 }
 
@@ -43,16 +43,16 @@ final class LogNode {
     var disk: StoredLog
     var write: LogWrite?
     var writeNumber = 0
-    /// How often it began with a log.
+    /// How often it has started or replaced its log.
     var beginnings = 0
-    /// When each node gave a sign of life last.
+    /// When each node was last heard from.
     var heard: [NodeID: Instant] = [:]
-    /// Counts starts: what was meant for an earlier one is void.
+    /// Counts starts, so that events for an earlier process are ignored.
     var run = 0
     var generation: UInt64 = 0
     /// Until when the process pauses.
     var pausedUntil = Instant(nanoseconds: 0)
-    /// Since when it does not run, or cannot be reached by most others; nil while all is well.
+    /// Since when it has been down or unreachable for most others; nil while it is healthy.
     var awaySince: Instant?
 
     init(index: Int, disk: StoredLog, _ configuration: ClusterLogConfiguration) {

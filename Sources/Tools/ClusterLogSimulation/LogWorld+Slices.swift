@@ -3,9 +3,9 @@ import ClusterLog
 import Raft
 import SliceTable
 
-/// What nodes do for slices, each of which is one item: what `SliceKeeper` says, and what clients want.
+/// Runs the one-item slices: carries out the decisions of `SliceKeeper` and the clients' requests.
 extension LogWorld {
-    /// Rows were changed: what follows for the node.
+    /// Applies a change of the slice's row in the log's table to the node.
     func applyRow(_ slice: Int, at node: LogNode) {
         guard let view = node.log?.view(of: slice) else { return }
         let was = node.slices[slice].keeper.servingEpoch
@@ -68,7 +68,7 @@ extension LogWorld {
             node.slices[slice].waitingSince = nil
             tell("n\(node.index) serves \(slice) in epoch \(view.row.epoch), and has \(node.slices[slice].write)")
             noteStart(slice, view, node.log?.table.branches.all ?? [])
-            // Who took over from somebody who ended in this branch answers for that one's writes too.
+            // A node that takes over from a primary fenced in this fork also inherits that primary's writes.
             if let branch = node.log?.table.branches.all.last, view.row.revision > branch.sharedIndex + 1 {
                 node.slices[slice].writtenAt = max(node.slices[slice].writtenAt, view.row.revision)
             }
@@ -78,7 +78,7 @@ extension LogWorld {
         }
     }
 
-    /// Has recorded what the slices want.
+    /// Submits the slices' pending proposals to the log.
     func propose(at node: LogNode) {
         for slice in 0..<sliceCount { node.proposals.note(node.slices[slice].keeper.proposal, of: slice, now: now) }
         guard let table = node.log?.table else { return }
@@ -111,7 +111,7 @@ extension LogWorld {
         node.slices[slice].waitingSince = now
     }
 
-    /// A client hears what the node has.
+    /// Replies to a client with the node's value.
     private func answer(_ slice: Int, at node: LogNode) {
         let write = node.slices[slice].write
         answers += 1
@@ -122,7 +122,7 @@ extension LogWorld {
         seen[slice] = max(seen[slice], write)
     }
 
-    /// Somebody serves; the first time after an empty start, what was there before is gone for good.
+    /// A node starts to serve. The first time after an empty start, all earlier writes count as lost for good.
     private func noteStart(_ slice: Int, _ view: SliceView, _ branches: [Branch]) {
         let index = view.row.emptyIndex
         let branch = branches.last { $0.sharedIndex < index }?.branchID ?? 0
@@ -131,7 +131,7 @@ extension LogWorld {
         gone[slice] = lastWrite[slice]
     }
 
-    // MARK: Words
+    // MARK: Messages
 
     func receive(_ word: SliceWord, _ slice: Int, from sender: NodeGeneration, at node: LogNode) {
         guard let view = node.log?.view(of: slice) else { return }
@@ -164,7 +164,7 @@ extension LogWorld {
             guard node.slices[slice].keeper.follows(stream, of: sender, view) else {
                 return answer(.refusal(stream: stream))
             }
-            // What comes before the content is in it.
+            // A write that arrives before the resync content is included in it.
             guard let position = node.slices[slice].keeper.take(UInt64(write)) else { return }
             node.slices[slice].write = write
             answer(.acknowledgement(stream: stream, position: position))
@@ -181,7 +181,7 @@ extension LogWorld {
         }
     }
 
-    /// A word of another branch: nothing is taken from it, and its stream must begin anew.
+    /// Rejects a message from another fork of the log. Its stream must restart.
     func refuse(_ word: SliceWord, _ slice: Int, from sender: NodeGeneration, at node: LogNode) {
         switch word {
         case .offer(let stream, _, _), .content(let stream, _, _), .write(let stream, _):
@@ -193,9 +193,9 @@ extension LogWorld {
         }
     }
 
-    // MARK: What must hold
+    // MARK: Invariants
 
-    /// Two branches have become one: what is there must not be older than what clients have seen in either.
+    /// After two forks have merged, a value must not be older than what clients have seen in either.
     func judgeMerge() {
         guard isParted else { return }
         isParted = false
@@ -220,7 +220,7 @@ extension LogWorld {
         }
     }
 
-    /// What is not in the desired placement; nil where all is.
+    /// Describes a difference from the desired placement; nil if there is none.
     func unrest() -> String? {
         for slice in 0..<sliceCount {
             guard let primary = nodes.first(where: { $0.slices[slice].keeper.servingEpoch > 0 && hasLease($0) }) else {

@@ -4,11 +4,11 @@ import Raft
 import SimulationSupport
 package import SliceTable
 
-/// Some nodes with the cluster log in virtual time, and clients that write to slices of one item. Messages are lost and
-/// late, nodes crash, pause and are cut off, generations end though they are well. A seed is one course of events.
+/// Simulates nodes with the cluster log in virtual time, and clients that write to one-item slices. Messages are lost
+/// and delayed, nodes crash, pause and are cut off, and healthy nodes are fenced. The seed determines the run.
 ///
-/// What must hold: no two nodes serve a slice, no client sees an older write than one that any client has seen, and after
-/// the faults everybody serves what the ring assigns.
+/// Invariants: no two nodes serve a slice, no client sees an older write than one that any client has seen, and after
+/// the faults every node serves what the ring assigns.
 package final class LogWorld {
     private enum Event {
         case message(ClusterLogMessage, from: NodeGeneration, to: Int, run: Int)
@@ -28,13 +28,13 @@ package final class LogWorld {
     package private(set) var now = Instant(nanoseconds: 1_000_000_000)
     /// The first thing that went wrong.
     package private(set) var harm: String?
-    /// Hears what happens, if anybody wants to.
+    /// Receives the run's log lines, if set.
     private let onLine: ((String) -> Void)?
-    /// Nodes with a bit here reach only each other, and so do the rest.
+    /// The partition as a bit mask: nodes reach each other only if their bits are equal.
     var side: UInt16 = 0
     /// Whether faults are over, or never began.
     package var isHealed = false
-    /// When the last message between two nodes arrives: none passes another.
+    /// When the last message between two nodes arrives, to keep messages in order.
     private var arrivals: [Int: Instant] = [:]
 
     let hasSplits: Bool
@@ -43,19 +43,19 @@ package final class LogWorld {
 
     // What clients know, for each slice.
     var lastWrite: [Int]
-    /// The newest write that a client heard of.
+    /// The newest write that a client has seen.
     var seen: [Int]
     /// Writes up to this one are gone with the last replica.
     var gone: [Int]
-    /// The entries with which it began empty, by their branch and index.
+    /// The log entries at which each slice started empty, by fork and index.
     var emptyStarts: [Set<[UInt64]>]
-    /// Whether there were two branches, which nobody promises to look like one.
+    /// Whether the log has forked. Consistency across forks is not guaranteed.
     var isParted = false
     /// How often a slice that a client had written began empty.
     package internal(set) var losses = 0
     var answers = 0
 
-    /// What is nil is drawn from the seed.
+    /// Parameters that are nil are drawn from the seed.
     package init(
         seed: UInt64,
         nodeCount: Int? = nil,
@@ -95,8 +95,8 @@ package final class LogWorld {
         queue.schedule(.fault, at: now.advanced(byMilliseconds: 2000))
     }
 
-    /// What a seed draws: a cluster that needs a majority, a pair in which nodes fail, or one in which both sides of a split
-    /// go on.
+    /// Draws a setup from the seed: a cluster that needs a quorum, a pair in which nodes fail, or one in which both
+    /// sides of a partition keep serving.
     package static func drawn(from seed: UInt64, onLine: ((String) -> Void)? = nil) -> LogWorld {
         switch seed % 3 {
         case 0: LogWorld(seed: seed, onLine: onLine)
@@ -127,7 +127,7 @@ package final class LogWorld {
 
     // MARK: Running
 
-    /// Lets things happen up to an instant, or to the first harm.
+    /// Runs for that long, or until the first violation.
     package func run(milliseconds: UInt64) {
         let end = now.advanced(byMilliseconds: milliseconds)
         while harm == nil {
@@ -159,7 +159,7 @@ package final class LogWorld {
 
     /// Runs until all is in the desired placement.
     ///
-    /// - Returns: what went wrong, or still is not so; nil where all is well.
+    /// - Returns: the violation or the remaining difference; nil on success.
     package func settle(milliseconds: UInt64) -> String? {
         let end = now.advanced(byMilliseconds: milliseconds)
         while harm == nil {
@@ -180,7 +180,7 @@ package final class LogWorld {
         )
     }
 
-    /// Lets faults happen for so long, ends them, and waits until all is well.
+    /// Injects faults for that long, heals them, and waits until the cluster has settled.
     ///
     /// - Returns: what went wrong; nil where nothing did.
     package func runFaults(milliseconds: UInt64 = 20_000) -> String? {
@@ -240,13 +240,13 @@ package final class LogWorld {
         }
     }
 
-    /// Lets a node's log do something, and does what it wants done.
+    /// Calls a node's log, and carries out its effects.
     func act(_ node: LogNode, _ work: (inout ClusterLog, Instant, inout [ClusterLogEffect]) -> Void) {
         var effects: [ClusterLogEffect] = []
         guard node.log != nil else { return }
         work(&node.log!, now, &effects)
         let beginnings = node.beginnings
-        // What a log wanted before another one took its place is void.
+        // The remaining effects of a log that has been replaced are dropped.
         for effect in effects where node.beginnings == beginnings {
             switch effect {
             case .send(let message, let receiver):
@@ -300,7 +300,7 @@ package final class LogWorld {
             arrival.lost = node.log?.table.losses(after: index) { isThere($0, for: node) } ?? BranchLosses()
         }
         tell("n\(node.index) leaves its branch; written there: \(arrival.emptied ?? []), lost: \(arrival.lost)")
-        // What it has from there is worthless, and its epochs mean nothing elsewhere.
+        // Discard the old fork's data, whose epochs mean nothing in the new log.
         if arrival.emptied != nil { node.slices = Array(repeating: ModelSlice(), count: sliceCount) }
         begin(node, StoredLog(), arrival)
     }
@@ -322,7 +322,7 @@ package final class LogWorld {
         queue.schedule(event(to.index, to.run), at: arrival)
     }
 
-    /// Sends a word about a slice. A connection loses nothing before it breaks.
+    /// Sends a message about a slice. A connection loses nothing before it breaks.
     func say(_ word: SliceWord, _ slice: Int, from node: LogNode, to receiver: NodeID) {
         let branch = node.log?.table.branches.branchID ?? 0
         send(from: node, to: receiver, isReliable: true) { to, run in
@@ -330,12 +330,12 @@ package final class LogWorld {
         }
     }
 
-    /// Whether words reach a node.
+    /// Whether messages pass between the two nodes.
     func isConnected(_ first: LogNode, _ second: LogNode) -> Bool {
         first.log != nil && second.log != nil && (side >> first.index) & 1 == (side >> second.index) & 1
     }
 
-    /// Connections broke: what was on its way is lost, and streams begin anew.
+    /// Breaks the connections: messages in flight are lost, and streams restart.
     private func interrupt(_ first: LogNode, _ second: LogNode) {
         for (node, other) in [(first, second), (second, first)] {
             for slice in 0..<sliceCount { node.slices[slice].keeper.noteBreak(of: other.id, now: now) }
@@ -354,7 +354,7 @@ package final class LogWorld {
         begin(node, node.disk, nil)
     }
 
-    /// Begins with a log, the first time or another one.
+    /// Starts the node's log, or replaces it.
     private func begin(_ node: LogNode, _ stored: StoredLog, _ arrival: Arrival?) {
         node.beginnings += 1
         node.disk = stored
@@ -377,7 +377,7 @@ package final class LogWorld {
         for slice in 0..<sliceCount { applyRow(slice, at: node) }
     }
 
-    /// Goes on without the voters.
+    /// Forks the log to continue without a quorum.
     private func separate(_ node: LogNode) {
         let doubtful = (0..<sliceCount).filter { slice in
             (node.log?.view(of: slice)).map { view in
@@ -408,7 +408,7 @@ package final class LogWorld {
     }
 
     package func pause(_ index: Int, milliseconds: UInt64) {
-        // What came meanwhile waits for the end that was known then: another end would have later words pass it.
+        // Queued messages are scheduled for the pause's end. Moving that would let later ones overtake them.
         guard nodes[index].pausedUntil <= now else { return }
         tell("n\(index) stands still for \(milliseconds) ms")
         nodes[index].pausedUntil = now.advanced(byMilliseconds: milliseconds)
@@ -417,7 +417,7 @@ package final class LogWorld {
     func split(_ side: UInt16) {
         tell("split \(String(side, radix: 2))")
         self.side = side
-        // Both sides may serve, and see each other's writes when they have met.
+        // Both sides may serve, and see each other's writes when the partition has healed.
         if side != 0, configuration.branchMilliseconds != nil { isParted = true }
         for (index, node) in nodes.enumerated() {
             for other in nodes[..<index] where !isConnected(node, other) { interrupt(node, other) }
@@ -446,7 +446,7 @@ package final class LogWorld {
         case 7: split(0)
         case 8: act(nodes[index]) { log, now, effects in log.handOffLead(now: now, effects: &effects) }
         default:
-            // A generation that is well, and is ended all the same.
+            // Fences a healthy node.
             let other = nodes[Int.random(in: nodes.indices, using: &random)].nodeGeneration
             act(nodes[index]) { log, now, effects in
                 log.propose([.end(other, isOver: false, reassignments: [])], now: now, effects: &effects)
@@ -464,7 +464,7 @@ package final class LogWorld {
 
     // MARK: Gossip
 
-    /// Gossip, for which nobody has a vote: it comes late, and not everywhere at once.
+    /// Models gossip, which has no consensus: it arrives late, and at different times at each node.
     private func tellMembers(to node: LogNode) {
         func isAway(_ other: LogNode, milliseconds: UInt64) -> Bool {
             other.awaySince.map { now.milliseconds(since: $0) >= milliseconds } ?? false

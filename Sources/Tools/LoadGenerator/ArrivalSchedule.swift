@@ -6,7 +6,7 @@ package struct ArrivalSchedule {
     package private(set) var next: UInt64
     private let meanGapNanoseconds: Double
     private var chance: Chance
-    /// What rounding to nanoseconds left, so that the rate holds.
+    /// The remainder from rounding to nanoseconds, carried over to keep the rate exact.
     private var fraction: Double = 0
 
     /// Requests from `start` on, `perSecond` on average, which is above 0.

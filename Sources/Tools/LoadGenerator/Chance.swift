@@ -1,11 +1,11 @@
-/// The generator's own seeded chance: wyrand (Wang Yi), one multiplication a number.
+/// A seeded random number generator: wyrand (Wang Yi), one multiplication per number.
 ///
 /// Drawn several times a request, so it lives in this module, where it inlines. Not for cryptography.
 package struct Chance: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
     package init(seed: UInt64) {
-        // Neighbouring seeds must not begin alike.
+        // Adjacent seeds must not give similar first numbers.
         state = Chance.mix(seed &+ 0x9e37_79b9_7f4a_7c15)
     }
 
@@ -28,7 +28,7 @@ package struct Chance: RandomNumberGenerator, Sendable {
         Double((next() >> 11) &+ 1) * 0x1p-53
     }
 
-    /// Spreads a number over 64 bits, each number to another one (the finaliser of MurmurHash3, Austin Appleby).
+    /// A bijective 64-bit mix (the finaliser of MurmurHash3, Austin Appleby).
     @inline(__always)
     static func mix(_ value: UInt64) -> UInt64 {
         var mixed = value

@@ -8,7 +8,7 @@ struct Pending {
     var key: UInt64
     /// When the command was due (open loop) or written (closed loop), in nanoseconds.
     var stamp: UInt64
-    /// In the first of a command: how many keys it has.
+    /// Set in a command's first entry: the number of its keys.
     var count: UInt32
     var kind: Kind
 }
@@ -24,7 +24,7 @@ struct Connection {
     let mask: Int
     var head = 0
     var pendingCount = 0
-    /// How many keys of the command at the head have been passed by its answer.
+    /// How many keys of the oldest command its reply has covered so far.
     var passed = 0
     /// Commands in flight.
     var inFlight = 0

@@ -29,7 +29,7 @@ package final class AliasTable: @unchecked Sendable {
             scaled[large] -= 1 - scaled[small]
             if scaled[large] < 1 { poor.append(large) } else { rich.append(large) }
         }
-        // What rounding left over in either list is drawn for itself.
+        // Entries that rounding has left in either list have no alias.
     }
 
     deinit {
@@ -134,7 +134,7 @@ package struct KeyStream {
     /// The next key of a trace that is not at its end, without taking it.
     @inline(__always)
     func peek() -> UInt64 {
-        // A trace was made with its keys.
+        // A trace always has this pointer.
         UInt64(first.unsafelyUnwrapped[Int(truncatingIfNeeded: next)])
     }
 
@@ -144,7 +144,7 @@ package struct KeyStream {
         switch kind {
         case .even: return chance.below(end)
         case .weighted:
-            // A stream by weight was made with a table.
+            // A weighted stream always has its table.
             return AliasTable.draw(
                 &chance,
                 thresholds: first.unsafelyUnwrapped,

@@ -1,12 +1,12 @@
 /// Keys as text: `k` and the number in decimal digits, filled up with zeros to a fixed length.
 ///
-/// A number of eight digits or fewer is told by the last eight bytes alone, so a reply's key is compared as one word.
+/// The last eight bytes identify a number of up to eight digits, so a reply's key is compared as one word.
 package enum KeyText {
     /// The shortest key: `k`, and digits for a hundred million keys.
     package static let bytesMin = 9
     /// memcached's limit.
     package static let bytesMax = 250
-    /// Numbers below this have keys of their own at any length.
+    /// Numbers below this have distinct keys at any length.
     package static let numbersMax: UInt64 = 100_000_000
 
     /// Writes the key of a number below `numbersMax`, `bytes` long, and returns where it ends.

@@ -15,25 +15,25 @@ import ClusterCore
 // The open loop has its schedule fixed in advance and counts latency from when a request was due, not from when it was
 // sent (Gil Tene, "How NOT to measure latency"). What the generator itself costs is printed beside every result.
 
-/// How a server is spoken to.
+/// The protocol used with a server.
 package enum Wire: String, Sendable, CaseIterable {
     /// `get`, `set`.
     case text
     /// `mg k v f`, `ms`.
     case meta
-    /// Packets: get and set, a key each.
+    /// Binary get and set, with one key each.
     case binary
 }
 
 /// What one phase of a load does.
 package struct LoadPlan: Sendable {
-    /// The servers; connections are dealt out to them in turn.
+    /// The servers; connections are assigned to them round-robin.
     package var servers: [ServerPlace] = []
-    /// Who connections log in as, with a text login: a name, a space, a password.
+    /// The credentials for a text login: name, space, password.
     package var login: String?
     /// Connections of all threads together.
     package var connections = 50
-    /// Commands in flight on a connection: that many leave in one send, and the next when all are answered.
+    /// The pipeline depth: this many commands are sent at once, and the next batch when all are answered.
     package var depth = 1
     /// Threads, each with its share of the connections.
     package var threads = 1
@@ -47,7 +47,7 @@ package struct LoadPlan: Sendable {
     package var keysPerGet = 1
     /// Whether a missed key is set at once.
     package var isLookAside = false
-    /// How long what is set lives; nil is for ever.
+    /// The items' time to live; nil: they never expire.
     package var timeToLive: TimeToLive?
     /// When to stop, in nanoseconds after the start; nil only where something else ends it.
     package var durationNanoseconds: UInt64?
@@ -59,7 +59,7 @@ package struct LoadPlan: Sendable {
     /// Whether a refusal (`SERVER_ERROR out of memory` for instance) is only counted and ends nothing.
     package var toleratesRefusals = false
 
-    /// Commands that an open loop has in flight on a connection at most; what is due beyond waits, and its time runs.
+    /// An open loop's limit on commands in flight per connection. Further ones wait, which counts as latency.
     package static let openDepthMax = 4096
     /// How long a reply may take before the run fails.
     package static let silenceNanosecondsMax: UInt64 = 20_000_000_000
@@ -70,7 +70,7 @@ package struct LoadPlan: Sendable {
         self.sizes = sizes
     }
 
-    /// Names the first setting that cannot be, or the two that contradict each other; nil where all is well.
+    /// Describes the first invalid setting, or two that conflict; nil if the plan is valid.
     package func fault() -> String? {
         if servers.isEmpty { return "no server given: pass --server" }
         if connections < 1 || connections > 10_000 {
@@ -105,7 +105,7 @@ package struct LoadError: Error, CustomStringConvertible {
     package var description: String { message }
 }
 
-/// What one phase of a load did. Threads add up.
+/// The counts of one phase, which are summed over its threads.
 package struct LoadCounts: Counts, Equatable {
     /// Commands that were answered.
     package var commands: UInt64 = 0

@@ -8,15 +8,15 @@ package struct LoadResult: Sendable {
     package var counts = LoadCounts()
     /// From the start to the last reply, in nanoseconds.
     package var elapsedNanoseconds: UInt64 = 0
-    /// What the generator's threads had of processors, in nanoseconds.
+    /// The CPU time of the generator's threads, in nanoseconds.
     package var generatorNanoseconds: UInt64 = 0
-    /// What each process that was named had of processors meanwhile, in nanoseconds.
+    /// The CPU time of each watched process during the phase, in nanoseconds.
     package var serverNanoseconds: [UInt64] = []
     /// In nanoseconds, from when a request was due; empty unless it was an open loop.
     package var latency: Histogram<UInt64>?
     /// How late requests were written, in nanoseconds: the generator's own part of the latency.
     package var lateness: Histogram<UInt64>?
-    /// Items that were set and, by their time to live, are not dead yet at the end; nil where they live for ever.
+    /// Items that were set and have not expired at the end; nil without a time to live.
     package var itemsAlive: UInt64?
     /// What the server refused first, where it refused anything.
     package var firstRefusal: String?
@@ -26,13 +26,13 @@ package struct LoadResult: Sendable {
         elapsedNanoseconds == 0 ? 0 : Double(counts.commands) * 1e9 / Double(elapsedNanoseconds)
     }
 
-    /// Microseconds of the named processes a command; nil where none was named or nothing was answered.
+    /// CPU microseconds of the watched processes per command; nil without such processes or replies.
     package var serverMicrosecondsPerCommand: Double? {
         guard !serverNanoseconds.isEmpty, counts.commands > 0 else { return nil }
         return Double(serverNanoseconds.reduce(0, +)) / 1000 / Double(counts.commands)
     }
 
-    /// Microseconds of the generator a command.
+    /// CPU microseconds of the generator per command.
     package var generatorMicrosecondsPerCommand: Double {
         counts.commands == 0 ? 0 : Double(generatorNanoseconds) / 1000 / Double(counts.commands)
     }
@@ -92,7 +92,7 @@ package final class LoadRun {
                 places.append(WorkerPointer(worker: memory))
             }
         } catch {
-            // The process ends with this error; what was opened ends with it.
+            // The process exits with this error, which closes the open connections.
             throw error
         }
         self.places = places
@@ -173,7 +173,7 @@ package final class LoadRun {
         return times
     }
 
-    /// A thread's part of what is drawn once.
+    /// A thread's share of the keys, if each key is used only once.
     package static func part(_ index: Int, of count: Int, _ choice: KeyChoice) -> KeyChoice {
         guard case .sequence(let range) = choice else { return choice }
         let total = UInt64(range.count)

@@ -1,4 +1,4 @@
-/// Requests of the binary protocol, as far as a load has them.
+/// The parts of the binary protocol that a load uses.
 enum Packet {
     enum Opcode: UInt8 {
         case get = 0x00
@@ -10,11 +10,11 @@ enum Packet {
     /// The first byte of each answer.
     static let response: UInt8 = 0x81
 
-    /// What a request about a key carries and its answer must bring back.
+    /// The opaque value of a request for a key, which the response must echo.
     @inline(__always)
     static func opaque(of key: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: key) }
 
-    /// Writes the header of a request without a CAS unique; where it ends.
+    /// Writes the header of a request without a CAS unique, and returns its end.
     @inline(__always)
     static func writeHeader(
         _ opcode: Opcode,
@@ -57,7 +57,7 @@ extension ReplyParser {
         }
     }
 
-    /// An answer of nothing but a status and, mostly, words.
+    /// A response with only a status and, usually, a message.
     @inline(never)
     private mutating func readFailure(_ bytes: UnsafeRawPointer, _ head: UInt64, _ bodyBytes: Int) -> Event? {
         let status = head & 0xffff
@@ -77,7 +77,7 @@ extension ReplyParser {
         return bodyBytes == 0 ? endReason() : nil
     }
 
-    /// All words of a packet are there.
+    /// The packet's message is complete.
     mutating func endReason() -> Event {
         text = UnsafeRawBufferPointer(start: line, count: min(lineBytes, 200))
         lineBytes = 0

@@ -5,11 +5,11 @@ import Glibc
 /// A value is never gathered: its bytes are counted off as they come, and only its first eight are kept. So a reply
 /// costs the same whether it is in one piece or in many, and no buffer grows with the values.
 package struct ReplyParser {
-    /// What came. Packets tell the same as lines.
+    /// A parse result, the same for the binary and the text protocols.
     package enum Event: Sendable, Equatable {
         /// The bytes are used up.
         case needsMore
-        /// A value, whole: `keyTail`, `keyBytes`, `valueBytes`, `valueHead` tell about it. Only `VALUE` names a key.
+        /// A complete value; see `keyTail`, `keyBytes`, `valueBytes` and `valueHead`. Only `VALUE` names a key.
         case value
         /// `END`: the end of a retrieval. Or `EN` or a packet: a miss, which stands alone.
         case end
@@ -29,11 +29,11 @@ package struct ReplyParser {
         case header
         /// The client flags before a packet's value.
         case flags
-        /// The words of a packet that tells of a miss or an error.
+        /// The message of a packet that reports a miss or an error.
         case reason
     }
 
-    /// The longest line that is understood, in bytes, and the longest words of a packet.
+    /// The longest accepted line or packet message, in bytes.
     package static let lineBytesMax = 1024
 
     /// The last eight bytes of the value's key; 0 where it has none.
@@ -43,20 +43,20 @@ package struct ReplyParser {
     package private(set) var valueBytes = 0
     /// The value's first eight bytes; 0 where it is shorter.
     package private(set) var valueHead: UInt64 = 0
-    /// What the last packet has of its request; 0 for lines.
+    /// The opaque value of the last packet; 0 for text replies.
     package internal(set) var opaque: UInt32 = 0
 
     var state: State
-    /// How a reply begins.
+    /// The state at the start of a reply.
     private let start: State
-    /// What is still to come of the value, of what stands before it, or of a packet's words.
+    /// The bytes remaining of the value, of the fields before it, or of a packet's message.
     var left = 0
-    /// What of the value's head, or of its line end, has come.
+    /// The bytes received of the value's head, or of its line end.
     private var headBytes = 0
-    /// A line, a header or words that began in an earlier piece.
+    /// The buffered bytes of a line, header or message that began in an earlier piece.
     var lineBytes = 0
     let line: UnsafeMutableRawPointer
-    /// What a packet tells once its words have come.
+    /// The event to return once the packet's message is complete.
     var reasonEvent = Event.refused
 
     /// `deallocate` gives its memory back.
@@ -70,13 +70,13 @@ package struct ReplyParser {
         line.deallocate()
     }
 
-    /// The line that was refused or malformed, at most 200 bytes of it; of a packet its status and words.
+    /// The line that was refused or malformed, at most 200 bytes of it; of a packet its status and message.
     package internal(set) var text: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
 
     /// Whether a reply has begun and not ended.
     package var isWithinReply: Bool { state != start || lineBytes > 0 }
 
-    /// Reads on at `position`, which moves, up to `end`; the next event.
+    /// Parses from `position` up to `end`, advances `position`, and returns the next event.
     @inline(__always)
     package mutating func next(_ position: inout UnsafeRawPointer, end: UnsafeRawPointer) -> Event {
         while position < end {
@@ -140,7 +140,7 @@ package struct ReplyParser {
                     guard keep(position, min(count, Packet.headerBytes &- lineBytes), &position) else {
                         return .malformed
                     }
-                    // What is no packet may be shorter than a header, and would be waited for in vain.
+                    // Check the magic byte early, because a non-binary reply may never fill a header.
                     guard isWhole || line.load(as: UInt8.self) == Packet.response else {
                         return malformed(line, lineBytes)
                     }

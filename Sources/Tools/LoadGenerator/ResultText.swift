@@ -8,7 +8,7 @@ package struct JSONObject: Sendable {
 
     package mutating func put(_ key: String, _ value: UInt64) { fields.append("\(Self.quoted(key)): \(value)") }
 
-    /// Numbers that JSON cannot say become null.
+    /// Numbers that JSON cannot represent become null.
     package mutating func put(_ key: String, _ value: Double) {
         fields.append("\(Self.quoted(key)): \(value.isFinite ? "\(value)" : "null")")
     }
@@ -111,7 +111,7 @@ extension LoadResult {
             .joined(separator: "  ")
     }
 
-    /// A number with three decimals at most, as many as tell something.
+    /// Formats a number with up to three decimals, omitting insignificant ones.
     package static func short(_ value: Double) -> String {
         guard value.isFinite, value.magnitude < 1e15 else { return "\(value)" }
         let decimals =

@@ -52,7 +52,7 @@ package enum ServerPlace: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The TLS side of a connection: what is sent, and what has been opened of what came.
+/// The TLS state of a connection, with its pending output and decrypted input.
 final class SecuredPipe {
     private let connection: TLSConnection
     private var output = TransmitBuffer(capacity: 4096)

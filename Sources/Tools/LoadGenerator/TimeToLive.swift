@@ -1,4 +1,4 @@
-/// How long items live: a mix of fixed times by weight, or a range evenly.
+/// The distribution of times to live: a weighted mix, or a uniform range.
 package struct TimeToLive: Sendable, Equatable {
     /// Seconds and weight.
     package struct Share: Sendable, Equatable {
@@ -8,7 +8,7 @@ package struct TimeToLive: Sendable, Equatable {
 
     package var shares: [Share]
 
-    /// The longest that this load knows, in seconds: more would be taken for a date.
+    /// The maximum in seconds. A server would read more as a Unix timestamp.
     package static let secondsMax: UInt64 = 2_592_000
 
     /// Reads `30`, `10..60` (evenly), or a mix `5=0.5,60=0.3,120..300=0.2`; nil for anything else.
@@ -27,7 +27,7 @@ package struct TimeToLive: Sendable, Equatable {
         if shares.isEmpty { return nil }
     }
 
-    /// Draws a life in seconds.
+    /// Draws a time to live in seconds.
     package func draw(_ chance: inout Chance) -> UInt64 {
         var left = chance.unit() * shares.reduce(0) { $0 + $1.weight }
         var chosen = shares[0].seconds

@@ -98,7 +98,7 @@ package struct Workload: Sendable {
         return result
     }
 
-    /// Where a number stands in a sorted list that has it.
+    /// The index of a number in a sorted list that contains it.
     private static func rank(_ number: UInt32, in sorted: [UInt32]) -> UInt32 {
         var low = 0
         var high = sorted.count

@@ -139,7 +139,7 @@ package final class SizeTable: @unchecked Sendable {
         bytesMax = Int(sizes[Self.quantiles - 1])
     }
 
-    /// A size for each key number, at least one; other key numbers begin again.
+    /// A size for each key number, at least one; higher key numbers wrap around.
     package init(perKey list: [UInt32]) {
         precondition(!list.isEmpty, "a table without sizes")
         let sizes = UnsafeMutablePointer<UInt32>.allocate(capacity: list.count)

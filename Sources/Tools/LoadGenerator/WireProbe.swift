@@ -4,7 +4,7 @@ import Reactor
 
 /// Asks a server whether it speaks a protocol.
 package enum WireProbe {
-    /// Whether a request of the protocol that does nothing is answered in it. Waits ten seconds at most.
+    /// Whether the server answers a no-op request in that protocol. Waits ten seconds at most.
     package static func speaks(_ wire: Wire, _ server: ServerPlace) throws(LoadError) -> Bool {
         let question: [UInt8]
         let answer: [UInt8]
@@ -14,12 +14,12 @@ package enum WireProbe {
             question = Array("mn\r\n".utf8)
             answer = Array("MN".utf8)
         case .binary:
-            // The opcode of noop is a line feed: to a server that knows lines only, this is one, and it answers at once.
+            // The noop opcode is a line feed, so a text-only server sees a complete line and replies at once.
             question = [0x80, Packet.Opcode.noop.rawValue] + [UInt8](repeating: 0, count: Packet.headerBytes - 2)
             answer = [Packet.response, Packet.Opcode.noop.rawValue]
         }
         do throws(SystemError) {
-            // What is asked in the clear only is taken to be the same by TLS.
+            // The probe does not speak TLS, so a TLS server is assumed to support the protocol.
             if case .secured = server { return true }
             let descriptor = try server.connect()
             defer { Socket.close(descriptor) }

@@ -5,7 +5,7 @@ import Histogram
 import Reactor
 import TLS
 
-/// One thread's share of a load: its connections, its chance, its buffers.
+/// One thread's share of a load: its connections, its random number generator, its buffers.
 ///
 /// All of it is raw memory or plain values: a request allocates nothing and counts no references.
 struct Worker {
@@ -17,7 +17,7 @@ struct Worker {
     private static let readable: UInt32 = 0x1
     private static let writable: UInt32 = 0x4
 
-    /// What went wrong; the first of it ends the phase.
+    /// The first error, which ends the phase.
     private(set) var fault: String?
     /// What the server refused first.
     private(set) var firstRefusal: String?
@@ -25,10 +25,10 @@ struct Worker {
     /// Latency from when a request was due, and how late the generator itself was; open loop only.
     private(set) var latency: Histogram<UInt64>
     private(set) var lateness: Histogram<UInt64>
-    /// How many items that were set die in a second of the Unix clock, from `deathsFrom` on.
+    /// How many of the stored items expire in each second of Unix time, from `deathsFrom` on.
     private(set) var deaths: [UInt64]
     private(set) var deathsFrom: UInt64 = 0
-    /// How long the phase took, in nanoseconds, and what of it this thread had a processor.
+    /// The phase's duration and this thread's CPU time in it, in nanoseconds.
     private(set) var elapsedNanoseconds: UInt64 = 0
     private(set) var processorNanoseconds: UInt64 = 0
 
@@ -50,7 +50,7 @@ struct Worker {
     private let keyBytes: Int
     private let depth: Int
     private var keysPerGet = 1
-    /// A draw below this is a get; all are where it is the greatest number.
+    /// A random number below this selects a get; `.max` means only gets.
     private var getThreshold: UInt64 = .max
     private var isLookAside = false
     private var isTimed = false
@@ -135,7 +135,7 @@ struct Worker {
         return (descriptor, try SecuredPipe(own, descriptor))
     }
 
-    /// Says who asks, and waits for the answer.
+    /// Logs in, and waits for the reply.
     private static func logIn(_ login: String, _ descriptor: Int32, _ pipe: SecuredPipe?) throws(LoadError) {
         let request = Array("set _ 0 0 \(login.utf8.count)\r\n\(login)\r\n".utf8)
         let isSent = request.withUnsafeBytes {
@@ -208,7 +208,7 @@ struct Worker {
 
     private static func unixTime() -> UInt64 { clock(CLOCK_REALTIME) / 1_000_000_000 }
 
-    /// How many of the items that this phase set are not dead yet.
+    /// How many of the items that this phase set have not expired yet.
     func itemsAlive() -> UInt64 {
         let passed = Int(truncatingIfNeeded: Self.unixTime() &- deathsFrom)
         return deaths.dropFirst(passed + 1).reduce(0, +)
@@ -234,8 +234,8 @@ struct Worker {
         }
     }
 
-    /// Sends what is due when it is due. What cannot be sent, because a connection has all it may have in flight, waits,
-    /// and the time that counts stays the one at which it was due.
+    /// Sends requests on schedule. A request waits if its connection is at the in-flight limit, and its latency still
+    /// counts from when it was due.
     private mutating func openLoop(_ arrivals: ArrivalSchedule) {
         var arrivals = arrivals
         var turn = 0
@@ -322,7 +322,7 @@ struct Worker {
         return false
     }
 
-    /// Writes a command that chance and plan choose; where it ends.
+    /// Writes a random command according to the plan, and returns its end.
     @inline(__always)
     private mutating func writeCommand(
         _ connection: UnsafeMutablePointer<Connection>,
@@ -342,7 +342,7 @@ struct Worker {
             let key = keys.draw(&chance)
             end.storeBytes(of: UInt32(0x0020_676d).littleEndian, as: UInt32.self)  // mg and a space
             end = KeyText.write(key, bytes: keyBytes, to: end + 3)
-            // The flags too, which a get answers as well.
+            // Request the flags too, because a text get returns them.
             end.storeBytes(of: UInt32(0x6620_7620).littleEndian, as: UInt32.self)  // v and f after spaces
             end.storeBytes(of: UInt16(0x0a0d).littleEndian, toByteOffset: 4, as: UInt16.self)
             connection.pointee.push(Pending(key: key, stamp: stamp, count: 1, kind: .get))
@@ -391,7 +391,7 @@ struct Worker {
         var expiry: UInt64 = 0
         if let timeToLive {
             let seconds = timeToLive.draw(&chance)
-            // As a date, so that the second of its death is known whatever the server's clock counts from.
+            // An absolute time, so that the second of expiry is known whatever the server's clock counts from.
             expiry = unixSeconds &+ seconds
             let index = Int(truncatingIfNeeded: expiry &- deathsFrom)
             if index < deaths.count { deaths[index] &+= 1 }

@@ -3,7 +3,7 @@ package import ClusterCore
 /// Mutates bytes: cuts them short, changes, inserts and repeats some, puts the front of one before the end of another, or
 /// draws them at random.
 package struct ByteMutator: Sendable {
-    /// What is mutated.
+    /// The inputs to mutate.
     private let corpus: [[UInt8]]
     private let bytesMax: Int
 
@@ -37,14 +37,14 @@ package struct ByteMutator: Sendable {
 
     private func mutate(_ bytes: inout [UInt8], _ random: inout Xoshiro256) {
         guard !bytes.isEmpty else { return }
-        // What tells what a thing is, most of all its length, stands in front.
+        // Favour the first bytes, which hold the type and the length.
         let end = Bool.random(using: &random) ? bytes.count : min(bytes.count, 80)
         let place = Int.random(in: 0..<end, using: &random)
         switch Int.random(in: 0..<6, using: &random) {
         case 0: bytes[place] ^= 1 << UInt8.random(in: 0..<8, using: &random)
         case 1: bytes[place] = [0, 1, 0x7f, 0x80, 0xfe, 0xff].randomElement(using: &random) ?? 0
         case 2:
-            // The ends of the range of a whole integer.
+            // Boundary values of a multi-byte integer.
             let width = [2, 4, 8].randomElement(using: &random) ?? 2
             let byte: UInt8 = Bool.random(using: &random) ? 0xff : 0
             for index in place..<min(place + width, bytes.count) { bytes[index] = byte }

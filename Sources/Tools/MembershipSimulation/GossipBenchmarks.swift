@@ -1,47 +1,47 @@
 import ClusterCore
 import Membership
 
-/// Measures what a cluster of members does after one change, in virtual time, many times over.
+/// Measures how membership reacts to one change, in virtual time, over many samples.
 ///
-/// A cluster is formed once and settled; every sample starts from a copy of it, at a moment and with a course of chance of
-/// its own.
+/// A cluster is formed and settled once. Every sample starts from a copy of it, with its own start time and random
+/// seed.
 package struct GossipBenchmarks {
     /// What is measured; the unit is that of `unit`.
     package enum Benchmark: String, CaseIterable, Sendable {
         /// The start of all members with one seed, until all agree that all are up and have one ring.
         case formation
-        /// How many sizes of the ring the members have shown by then, all of them together.
+        /// How many different ring sizes the members have published by then, over all members.
         case ringSizes
         /// A joiner's statement that it is up, until all know it.
         case join
         /// A member's statement that it has left, until all know it.
         case leave
-        /// A crash, until all that live hold the member for down.
+        /// From a crash until all live members have marked the member as down.
         case crash
         /// The end of a split into halves, until all agree that all are up. Seeds are on one side.
         case heal
-        /// The start of the last of all members, which stopped together, until all agree that all are up; never where
-        /// one is held for down meanwhile.
+        /// After all members have stopped together: from the last start until all agree that all are up. There is no
+        /// result if one is marked as down meanwhile.
         case restart
         /// Bytes a second that a member sends while nothing happens: payload, and 28 for IPv4 and UDP.
         case idle
         /// Datagrams a second that a member sends while nothing happens.
         case packets
-        /// One member pauses for 2 s, runs for 1 s, and so on: how often a minute another one's ring changes, after
-        /// the first minute, where the ring drops at once who is down.
+        /// One member alternately pauses for 2 s and runs for 1 s: changes per minute of another member's ring, after
+        /// the first minute, if the ring drops down members at once.
         case flapping
         /// The same where one member is cut off for 20 s and reachable for 20 s.
         case flipflop
-        /// The same where one in a hundred members, at least one, loses 80 % of what is sent to it and by it. Of all three,
-        /// never where a healthy one leaves the ring.
+        /// The same if 1% of the members, at least one, lose 80% of their incoming and outgoing packets. These three
+        /// have no result if a healthy member leaves the ring.
         case lossy
         /// Ten members join and ten others crash at once: bytes that a member sends in a second, payload and 28 for IPv4
         /// and UDP, in the half minute from then on: the 99th percentile over members and seconds.
         case churn
         /// The greatest of those.
         case churnMost
-        /// A tenth of the members pause for 1 to 5 s, and run as long in between, for ten minutes: members that
-        /// never paused and were held for down by one that was.
+        /// A tenth of the members alternately pause and run for 1 to 5 s, for ten minutes. Counts how often any member
+        /// marks one that never paused as down.
         case stalls
 
         package var unit: String {
@@ -83,7 +83,7 @@ package struct GossipBenchmarks {
         settled = simulator
     }
 
-    /// One sample; nil where what is waited for does not come.
+    /// One sample; nil if the awaited condition is never met.
     package func sample(_ benchmark: Benchmark, number: UInt64) -> Double? {
         var random = Xoshiro256(seed: seed &* 0x9e37_79b9 &+ number)
         var simulator = settled
@@ -172,7 +172,7 @@ package struct GossipBenchmarks {
     private func restart(_ simulator: inout GossipSimulator, _ random: inout Xoshiro256) -> Double? {
         for index in 0..<count { simulator.crash(index) }
         simulator.run(milliseconds: 500)
-        // As many addresses as a node remembers of those that it knew.
+        // As many peer addresses as a real node stores.
         let known = min(32, count)
         for index in 0..<count {
             let remembered = (0..<known).map { _ in
@@ -182,7 +182,7 @@ package struct GossipBenchmarks {
         }
         let began = simulator.now
         let time = simulator.run(limitMilliseconds: 240_000) { $0.agrees(up: self.count) }
-        // Nobody is to be held for down, not even for a while.
+        // No member may be marked as down, even briefly.
         let isWronged = simulator.nodes.contains { node in
             node.events.contains { if case .down = $0.event { $0.at >= began } else { false } }
         }
@@ -266,7 +266,7 @@ package struct GossipBenchmarks {
         return Double(changes) / Double(minutes - 1)
     }
 
-    /// What each member sent in each of thirty seconds, the least first.
+    /// What each member sent in each of thirty seconds, in ascending order.
     private func churn(_ simulator: inout GossipSimulator, _ random: inout Xoshiro256) -> [UInt64]? {
         let most = 10
         guard count > 2 * most else { return nil }

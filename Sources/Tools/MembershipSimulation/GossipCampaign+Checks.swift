@@ -2,9 +2,9 @@ import ClusterCore
 import Membership
 
 extension GossipCampaign {
-    // MARK: What always holds
+    // MARK: Safety invariants
 
-    /// Looks at all nodes, and sees to those that have stopped.
+    /// Checks all nodes, and handles those that have stopped.
     mutating func look() {
         for finding in simulator.takeFindings() {
             switch finding {
@@ -26,7 +26,7 @@ extension GossipCampaign {
             guard let record = simulator.view(of: member, by: observer) else { continue }
             let before = known[observer][member]
             known[observer][member] = record
-            // Most of the time nothing has happened, and the own record is the owner's.
+            // Skip unchanged records, which is most of them, and a node's own record.
             if before == record || observer == member || (observer == twin && twinOf == member) { continue }
             if let before {
                 if before.merged(with: record) != record {
@@ -44,7 +44,7 @@ extension GossipCampaign {
                 breach(.ownerOutrun, "node \(observer) knows a generation of node \(member) that never was")
             }
         }
-        // A look after a look may find the same record outrun, when its owner falls back.
+        // Check unchanged records too: one can get ahead of its owner's if the owner falls back.
         for member in members where member != observer {
             guard let record = known[observer][member], !restored.contains(member) else { continue }
             for slot in [member, twinOf == member ? twin : member] {
@@ -67,7 +67,7 @@ extension GossipCampaign {
     private mutating func lookAtLoad(of observer: Int) {
         guard let membership = simulator.nodes[observer].membership else { return }
         let load = membership.load
-        // Each of them has one id, but the clone.
+        // Each node has its own id, except the clone.
         let ids = members.count
         // Its record, and accusations.
         let pieces = simulator.nodes[observer].configuration.suspicionConfirmations + 2
@@ -78,7 +78,7 @@ extension GossipCampaign {
         if membership.statistics.malformed > 0 { outcome.reached.insert(.malformed) }
     }
 
-    /// Every cluster of one list has a majority of it, so any two share a seed.
+    /// Every cluster formed from one seed list has a majority of it, so any two share a seed.
     mutating func lookAtFormation() {
         let seeds = 0..<min(count, 3)
         var views: [(node: Int, seeds: [Int])] = []
@@ -111,8 +111,8 @@ extension GossipCampaign {
         }
     }
 
-    /// A node that has stopped by itself: right for one of two clones and for one whose generation is lost, wrong for
-    /// all others.
+    /// Handles a node that has stopped by itself. That is correct for one of two clones, and for a node that has lost
+    /// its generation. Otherwise it is a violation.
     private mutating func attend(to index: Int) {
         guard let reason = simulator.nodes[index].stopReason, simulator.nodes[index].membership != nil else { return }
         log("node \(index) stops: \(reason)")
@@ -123,7 +123,7 @@ extension GossipCampaign {
         case .nameTaken, .configurationDiffers, .versionUnsupported, .memberTooOld: isCollision = false
         }
         if restored.contains(index), isCollision || reason == .forgotten {
-            // Whoever looks after it starts it above what was seen.
+            // The operator restarts it with a generation above any seen so far.
             outcome.reached.insert(.collision)
             crash(index)
             start(index)
@@ -136,7 +136,7 @@ extension GossipCampaign {
         }
     }
 
-    // MARK: What holds in the end
+    // MARK: Convergence
 
     mutating func judge() {
         let running = members.filter { simulator.nodes[$0].isRunning }
@@ -158,7 +158,7 @@ extension GossipCampaign {
                 } else if record?.isLiving == true {
                     breach(.wrongView, "node \(observer) has node \(index) for living, which does not run")
                 }
-                // Whoever heard it is there still: all others must have heard of it by now.
+                // If a node that learned of the leave is still running, all others must know of it by now.
                 if let farewell = farewells[index], farewell.isHeard, goneForGood.contains(index),
                     farewell.witnesses.contains(where: { isStill($0.index, withStartCount: $0.startCount) }),
                     let record, !record.isTombstone,
@@ -169,7 +169,7 @@ extension GossipCampaign {
                 }
             }
         }
-        // Half a minute is enough for every split to be met again.
+        // Half a minute is enough for the sides of any partition to find each other again.
         if let lastSplit, simulator.now.milliseconds(since: lastSplit) < 90_000 {
             if isAgreed { outcome.reached.insert(.split) } else { breach(.splitStayed, "a split has not healed") }
         }

@@ -2,9 +2,9 @@ import ClusterCore
 import Membership
 
 extension GossipCampaign {
-    /// Begins a fault; whether there was something for it to work on.
+    /// Injects a fault, and returns whether it was applicable.
     mutating func begin(_ fault: GossipFault, _ number: Int) -> Bool {
-        // A course of chance of the fault's own: leaving others out changes nothing in it.
+        // Each fault has its own random stream, so omitting other faults does not change it.
         var random = Xoshiro256(seed: seed &* 31 &+ UInt64(number))
         switch fault {
         case .crash(let index):
@@ -114,7 +114,7 @@ extension GossipCampaign {
         }
     }
 
-    /// Whether a process runs there that takes calls.
+    /// Whether the node's process is running, and is neither paused nor leaving.
     private func isAwake(_ index: Int) -> Bool {
         let node = simulator.nodes[index]
         return node.isRunning && node.pausedUntil == nil && leaving[index] == nil
@@ -165,7 +165,7 @@ extension GossipCampaign {
             $0.configuration.wasMember = $0.formedCount + $0.joinedCount > 0
             $0.record.generation = generation
         }
-        // Those that it has heard of and that have not left since, as a node keeps them on its disk.
+        // The known peers that have not left, as a real node stores them on disk.
         let others = members.filter {
             $0 != index && !goneForGood.contains($0) && ($0 < count || simulator.nodes[$0].startCount > 0)
         }
@@ -213,7 +213,7 @@ extension GossipCampaign {
             abandonedBefore: membership.statistics.updatesAbandoned
         )
         log("node \(index) leaves")
-        // The seeds have to remain, or nobody finds the cluster; and a majority of those of the start.
+        // The seeds must remain so that nodes can find the cluster, and so must a majority of the initial nodes.
         let mayGo = index >= count || (index >= 3 && goneForGood.count { $0 < count } < (count - 1) / 4)
         if isForGood, mayGo { goneForGood.insert(index) }
         simulator.call(index) { $0.setLifecycle(.left, now: $1, effects: &$2) }

@@ -2,39 +2,39 @@ import ClusterCore
 package import Membership
 import SimulationSupport
 
-// The faults of a plan on a network of members, from one seed; then all is healed, and the members must agree.
+// Runs a seed's fault plan on a network of members. Then all faults are healed, and the members must converge.
 //
-// The first nodes are those that the seed asked for. Behind them are ten that join when a plan says so, one process for
+// The initial members come first in the node list. After them come ten nodes that a plan can have join, one process for
 // a clone, which has another node's id, and two nodes of another cluster.
 
 package struct GossipCampaign {
-    /// What must hold, by the names under which breaches are told.
+    /// The invariants. Raw values are the names under which violations are reported.
     package enum Invariant: String, CaseIterable, Sendable {
-        /// What a node knows of a member never falls while the node runs, nor stays below what it hears.
+        /// A running node's record of a member never regresses, and is never older than one that it has received.
         case knowledgeFell = "A1"
         /// Only the owner of a record raises its incarnation and sequence.
         case ownerOutrun = "A2"
         /// After a tombstone only a higher generation comes back.
         case tombstoneUndone = "A4"
-        /// What does not decode, is another cluster's, or was delivered before changes nothing.
+        /// Malformed datagrams, those of another cluster and duplicates change nothing.
         case strangerHeard = "A5"
         /// No datagram is larger than the limit; what a node keeps is bounded by the number of members.
         case outOfBounds = "A13"
         /// No node knows another cluster's; one list of seeds makes one cluster.
         case clustersMixed = "A14"
-        /// One seed is one course of events.
+        /// The same seed gives the same run.
         case anotherCourse = "A15"
-        /// After the faults all know the same within a minute.
+        /// After the faults all nodes converge within a minute.
         case noAgreement = "E1"
-        /// The living are up for all, the others for none; no node stops by itself that should not.
+        /// Every node sees exactly the running nodes as up, and no node stops by itself without cause.
         case wrongView = "E2"
-        /// Who left, and was heard, is in no list of members.
+        /// A node whose leave reached another member is in no member list.
         case ghost = "E5"
         /// A split heals by itself.
         case splitStayed = "E7"
     }
 
-    /// What a range of seeds has to reach, or it shows little.
+    /// Coverage goals: situations that a range of seeds must reach to be meaningful.
     package enum Sometimes: String, CaseIterable, Sendable {
         case refutation = "refutation wins"
         case confirmation = "suspicion confirmed by three"
@@ -51,13 +51,13 @@ package struct GossipCampaign {
         case replayed = "old datagram changed nothing"
     }
 
-    /// Where a node has its generation from when it starts.
+    /// Where a starting node gets its generation.
     package enum Generations: Hashable, Sendable {
-        /// One above the highest before: what a node's disk is for.
+        /// One above the previous highest, as stored on disk.
         case stored
         /// The same again, as if it had not reached the disk.
         case lost
-        /// From a clock that is up to half a minute off, and elsewhere at each start.
+        /// From a clock that is up to half a minute off, by a different amount at each start.
         case wallClock
     }
 
@@ -75,7 +75,7 @@ package struct GossipCampaign {
         package internal(set) var calls: UInt64 = 0
         package internal(set) var lines: [String] = []
         package internal(set) var reached: Set<Sometimes> = []
-        /// The kinds of faults that had something to work on.
+        /// The kinds of faults that were applicable.
         package internal(set) var faults: Set<GossipFault.Kind> = []
 
         package mutating func add(_ invariant: Invariant, _ text: String) {
@@ -99,7 +99,7 @@ package struct GossipCampaign {
         case endForeign
     }
 
-    /// Who heard that a node leaves: slots, and which of their starts.
+    /// The nodes that learned of a leave, by index and start count.
     struct Farewell {
         var witnesses: [(index: Int, startCount: Int)]
         var abandonedBefore: UInt64
@@ -120,9 +120,9 @@ package struct GossipCampaign {
     var known: [[MemberRecord?]]
     /// For each node: the highest generation that a process of its id had.
     var highest: [UInt64]
-    /// Nodes that run from a restored disk: the cluster will tell them so.
+    /// Nodes that run from a restored disk, which they will detect through gossip.
     var restored: Set<Int> = []
-    /// Nodes of which there were two; one of the two stops.
+    /// Nodes that were cloned. One of the two processes stops.
     var twinned: Set<Int> = []
     var twinOf: Int?
     var goneForGood: Set<Int> = []
@@ -168,7 +168,7 @@ package struct GossipCampaign {
         _ = simulator.add(seeds: Self.seeds(count), configuration: foreign)
         let slots = simulator.nodes.count
         known = Array(repeating: Array(repeating: nil, count: slots), count: slots)
-        // The nodes of the start start with the run.
+        // The initial nodes start with the run.
         highest = simulator.nodes.map(\.record.generation)
         for index in 0..<count { highest[index] += 1 }
         simulator.capturesMax = 256
@@ -177,7 +177,7 @@ package struct GossipCampaign {
 
     package var nodesAtStart: Int { count }
 
-    /// The nodes that may be members: those of the start and those that join.
+    /// The nodes that may be members: the initial ones and those that join.
     var members: Range<Int> { 0..<(count + Self.joinersMax) }
     var twin: Int { count + Self.joinersMax }
     /// Forms a cluster of its own.
@@ -204,12 +204,12 @@ package struct GossipCampaign {
         return outcome
     }
 
-    // MARK: The course of events
+    // MARK: Running
 
     private mutating func form() {
         for (number, step) in plan.steps.enumerated().prefix(plan.openingCount) { perform(step.fault, number) }
         let start = simulator.now
-        // The longest fault of an opening, and a minute.
+        // The longest fault before the bootstrap, plus a minute.
         while simulator.now.milliseconds(since: start) < 80_000 {
             // Groups that formed apart meet soon.
             for _ in 0..<20 {
@@ -228,7 +228,7 @@ package struct GossipCampaign {
         if begin(fault, number) { outcome.faults.insert(fault.kind) } else { log("  nothing to work on") }
     }
 
-    /// Lets time pass, and does what is due in it.
+    /// Advances time, and runs the events that become due.
     mutating func go(milliseconds: UInt64) {
         let end = simulator.now.advanced(byMilliseconds: milliseconds)
         while let time = sequels.nextTime, time <= end, let sequel = sequels.next() {
@@ -266,7 +266,7 @@ package struct GossipCampaign {
                 if index < count || node.startCount > 0 { start(index) }
                 continue
             }
-            // The operator corrects a wrong list, and sees to it that there is one node of an id.
+            // The operator corrects a wrong seed list, and ensures that each id has only one node.
             let isAstray = membership.phase != .joined && node.seeds != Self.seeds(count)
             if isAstray || membership.ownRecord.generation < highest[index] && !restored.contains(index) {
                 crash(index)
@@ -282,7 +282,7 @@ package struct GossipCampaign {
             let wanted = members.count { simulator.nodes[$0].isRunning }
             let gone = goneForGood.sorted()
             let isSettled = simulator.run(limitMilliseconds: 500) { simulator in
-                // All know the same, so one may speak of those that do not run any more.
+                // Once all nodes agree, one node's view of the departed members stands for all.
                 guard simulator.agrees(up: wanted), let one = simulator.nodes.firstIndex(where: \.isRunning) else {
                     return false
                 }

@@ -1,12 +1,11 @@
 import ClusterCore
 import Membership
 
-/// A rule that is switched off, and the invariant that a campaign without it must break: a check that never fails is
-/// none.
+/// A disabled rule, and the invariant that a campaign must then violate. This proves that the check can fail.
 package enum GossipControl: String, CaseIterable, Sendable {
     case noRefutation = "refutation off"
     case noRepair = "hash pull and backstop off, one transmit"
-    /// They are kept just long enough to be looked at.
+    /// Tombstones are kept only long enough for the checks to see them.
     case noTombstones = "no tombstones"
     case clockAsGeneration = "wall clock as order"
     case lostGeneration = "generation not stored"
@@ -43,7 +42,7 @@ package enum GossipControl: String, CaseIterable, Sendable {
         )
     }
 
-    /// Small clusters: they show as much, and sooner.
+    /// Small clusters find the same violations faster.
     package func count(_ seed: UInt64) -> Int { [5, 9, 3, 16][Int(seed % 4)] }
 
     private var configuration: MembershipConfiguration {

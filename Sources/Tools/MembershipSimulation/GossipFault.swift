@@ -1,17 +1,17 @@
 import ClusterCore
 
-/// One fault of a plan. Numbers are those of the plan's nodes; what lasts ends by itself after so many milliseconds.
+/// One fault of a plan. Numbers are node indices. A fault with a duration ends by itself.
 package enum GossipFault: Hashable, Sendable {
-    /// What a node is told of the cluster at its start, besides the peers that it remembers.
+    /// The seeds that a node starts with, besides the peers that it remembers.
     package enum Seeds: String, CaseIterable, Sendable {
         case usual
-        /// One that is right, and two addresses where nobody is.
+        /// One correct seed and two unused addresses.
         case stale
         case none
         case itself
     }
 
-    /// Which nodes a mass restart takes.
+    /// Which nodes a mass restart affects.
     package enum Mass: String, CaseIterable, Sendable {
         case all
         case third
@@ -21,23 +21,23 @@ package enum GossipFault: Hashable, Sendable {
 
     // Machines.
     case crash(Int)
-    /// Nothing where the node runs.
+    /// Does nothing if the node is running.
     case start(Int, Seeds)
     case crashLoop(Int, times: Int, everyMilliseconds: UInt64)
     /// Starts with a generation that the cluster has seen long ago, as from a restored disk.
     case restoredDisk(Int)
     case pause(Int, milliseconds: UInt64)
-    /// A processor that takes so long for each datagram, behind a socket that holds few of them.
+    /// A slow CPU that takes that long for each datagram, with a small socket buffer.
     case slow(Int, microsecondsEach: UInt64, milliseconds: UInt64)
     case massRestart(Mass, spreadMilliseconds: UInt64)
     // Operation.
-    /// Is cut off before where milliseconds are given, so that it leaves while it is suspected.
+    /// The node is first cut off for `afterCutOf` milliseconds, if any, so that it leaves while it is suspected.
     case leave(Int, afterCutOf: UInt64, isForGood: Bool)
     case joins(Int)
     case leaves(Int)
     // Links.
     case loss(from: Int?, to: Int?, percent: Int, milliseconds: UInt64)
-    /// Neither hears the other; who is between hears both.
+    /// The two nodes cannot reach each other, but the others reach both.
     case cut(Int, Int, milliseconds: UInt64)
     case halves(inside: [Bool], milliseconds: UInt64)
     case alone(Int, milliseconds: UInt64)
@@ -51,7 +51,7 @@ package enum GossipFault: Hashable, Sendable {
     case replay(Int)
     /// Bytes that nobody of the cluster sent.
     case garbage(Int, datagrams: Int)
-    /// A node hears that its link to another broke.
+    /// A node is notified that its link to another broke.
     case linkBroke(Int, to: Int)
     // Identity.
     /// A second process with the node's id, from a copy of its disk.
@@ -177,7 +177,7 @@ package struct GossipPlan: Sendable {
     ///   - steps: how many faults there are once the cluster has formed.
     package init(seed: UInt64, count: Int, steps: Int) {
         var random = Xoshiro256(seed: seed &* 977)
-        // One list, and a bad network from the first packet on: groups form apart and have to find each other.
+        // One seed list and a faulty network from the start, so groups form separately and have to merge.
         switch Int.random(in: 0..<7, using: &random) {
         case 0, 1:
             let inside = Self.subset(count, &random)
@@ -192,7 +192,7 @@ package struct GossipPlan: Sendable {
                 )
             )
         case 3, 4:
-            // A seed between two others that do not hear each other.
+            // A seed that reaches two others, which cannot reach each other.
             guard count >= 3 else { break }
             let one = Int.random(in: 0..<3, using: &random)
             open(.cut(one, (one + 1) % 3, milliseconds: UInt64.random(in: 2000...20_000, using: &random)))
@@ -214,7 +214,7 @@ package struct GossipPlan: Sendable {
         openingCount += 1
     }
 
-    /// Each kind once, what is common in practice more often.
+    /// Each kind once, and common kinds several times.
     private static let weights: [GossipFault.Kind] =
         GossipFault.Kind.allCases + [
             .crash, .crash, .start, .start, .start, .pause, .pause, .leave, .loss, .halves, .linkBroke, .linkBroke,
@@ -231,7 +231,7 @@ package struct GossipPlan: Sendable {
     private static func fault(_ kind: GossipFault.Kind, _ count: Int, _ random: inout Xoshiro256) -> GossipFault {
         let node = Int.random(in: 0..<count, using: &random)
         let other = (node + Int.random(in: 0..<max(1, count - 1), using: &random) + 1) % count
-        /// Short ones are as frequent as long ones.
+        /// Short durations are as likely as long ones.
         func time(_ range: ClosedRange<UInt64>) -> UInt64 {
             var most = range.upperBound
             while most / 2 > range.lowerBound, Bool.random(using: &random) { most /= 2 }

@@ -1,13 +1,13 @@
 import ClusterCore
 import Membership
 
-/// Real datagrams of a cluster, mutated, for the members of that cluster: nothing may trap, and what a member keeps stays
+/// Feeds mutations of a cluster's real datagrams to its members. Nothing may trap, and a member's state must stay
 /// within its limits.
 ///
-/// Nothing is encrypted here, so that much of what arrives is believed: it names members that never were. Tables fill to
-/// their limits, nodes are talked into stopping and start again.
+/// Nothing is encrypted here, so much of the input is accepted, including members that never existed. Tables fill to
+/// their limits, and nodes are made to stop and then restart.
 package struct GossipFuzzer {
-    /// What came of it so far.
+    /// The results so far.
     package struct Counts: Sendable {
         package var datagrams: UInt64 = 0
         /// Those that decode.
@@ -19,7 +19,7 @@ package struct GossipFuzzer {
         package var recordsMax = 0
     }
 
-    /// A cluster takes so many datagrams; then a fresh one does.
+    /// The cluster is replaced by a fresh one after this many datagrams.
     private static let datagramsPerCluster: UInt64 = 20_000
     private static let recordsMax = 128
 
@@ -28,7 +28,7 @@ package struct GossipFuzzer {
     package private(set) var failure: String?
     private let settled: GossipSimulator
     private let mutator: ByteMutator
-    /// Those of the corpus that have records aboard.
+    /// The datagrams of the corpus that carry member records.
     private let tellers: [GossipDatagram]
     private var simulator: GossipSimulator
     private var random: Xoshiro256
@@ -44,7 +44,7 @@ package struct GossipFuzzer {
         simulator.captureInterval = 1
         simulator.capturesMax = 4096
         for _ in 0..<3 { _ = simulator.add(seeds: [GossipSimulator.seed(0)], configuration: configuration) }
-        // Of these three one is another cluster's, one has other settings, one has another's name.
+        // These three have a different cluster name, different settings and a duplicate node name.
         simulator.edit(5) { $0.configuration.clusterName = "other" }
         simulator.edit(6) { $0.record.configurationHash = 7 }
         simulator.edit(7) { $0.record.name = "n1" }
@@ -77,7 +77,7 @@ package struct GossipFuzzer {
         counts.clusters = 1
     }
 
-    /// The next datagram; the caller puts it where one byte too far is noticed.
+    /// The next datagram. The caller places it where an out-of-bounds read is detected.
     package mutating func draw() -> [UInt8] {
         if counts.datagrams > 0, counts.datagrams % Self.datagramsPerCluster == 0 {
             simulator = settled
@@ -87,7 +87,7 @@ package struct GossipFuzzer {
         return Int.random(in: 0..<16, using: &random) == 0 ? drawPhantom() : mutator.next(using: &random)
     }
 
-    /// What a member of the cluster might say, about a member that never was: such records fill the tables.
+    /// A plausible datagram about a member that never existed. Such records fill the tables.
     private mutating func drawPhantom() -> [UInt8] {
         guard var datagram = tellers.randomElement(using: &random) else { return [] }
         datagram.target = nil
@@ -135,7 +135,7 @@ package struct GossipFuzzer {
             guard let node = simulator.nodes[index].membership else { continue }
             let load = node.load
             counts.recordsMax = max(counts.recordsMax, load.records)
-            // The node itself is news too.
+            // The node's own record is gossiped too.
             let most = load.records + 1
             if load.records >= Self.recordsMax || load.gossipQueued > most || load.gossipPiecesMax > 4
                 || load.outboxMax > most || load.probes > 64 || load.relays > 128 || load.contacts > 64

@@ -5,10 +5,10 @@ package enum GossipRules: String, CaseIterable, Sendable {
     /// This project's defaults.
     case henge
     /// As far as parameters go, those of hashicorp/memberlist's `DefaultLANConfig`: probes each second, gossip to three
-    /// every 200 ms with 4·⌈log10(N+1)⌉ transmits, no direct telling, no pull where hashes differ.
+    /// every 200 ms with 4·⌈log10(N+1)⌉ transmits, no direct notification, no pull where hashes differ.
     case memberlist
-    /// This project's without what Lifeguard adds to SWIM: no local health, of its own slowness neither, no word to the
-    /// accused with the ping, and suspicions that last as long as a confirmed one does here.
+    /// This project's rules without Lifeguard's additions to SWIM: no local health, not even from a node's own
+    /// slowness; pings do not notify a suspect; and every suspicion lasts as long as a confirmed one does here.
     case swim
 
     package var configuration: MembershipConfiguration {

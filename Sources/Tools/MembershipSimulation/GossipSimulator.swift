@@ -9,9 +9,9 @@ package struct GossipSimulator {
     package struct Network: Sendable {
         package var delayMicroseconds: ClosedRange<UInt64> = 300...700
         package var lossPercent = 0
-        /// So many in a hundred arrive twice.
+        /// The percentage of datagrams that arrive twice.
         package var duplicatePercent = 0
-        /// So many in a hundred datagrams take up to 20 ms more, and are overtaken.
+        /// The percentage of datagrams that take up to 20 ms longer, and so are reordered.
         package var detourPercent = 0
 
         package init(lossPercent: Int = 0) { self.lossPercent = lossPercent }
@@ -19,8 +19,8 @@ package struct GossipSimulator {
 
     /// A fault of the network that is in force, besides `network`; several may be at once.
     package enum LinkFault: Hashable, Sendable {
-        /// So many in a hundred datagrams are lost from one node to another; nil stands for all nodes. From 50 on no
-        /// connection comes about either; 100 is a cut.
+        /// Loses that percentage of the datagrams from one node to another; nil stands for all nodes. From 50 on,
+        /// connections fail too; 100 is a cut.
         case loss(from: Int?, to: Int?, percent: Int)
         /// Nodes inside and nodes outside do not hear each other; those beyond the end of the list are outside.
         case split(inside: [Bool])
@@ -33,11 +33,11 @@ package struct GossipSimulator {
         case truncation(percent: Int)
     }
 
-    /// Something in the course of events that must not be, for the campaign to report.
+    /// A violation for the campaign to report.
     package enum Finding: Hashable, Sendable {
         /// A datagram of another cluster, or one that does not decode, changed what a node knows.
         case strangerHeard(String)
-        /// What a datagram said is not in what its receiver knows.
+        /// The receiver's state does not reflect a delivered record.
         case evidenceLost(String)
     }
 
@@ -48,7 +48,7 @@ package struct GossipSimulator {
         package var wasMember: Bool
         /// Whether it was a hello that a member does not merge yet; delivered again later, it may be merged.
         package var wasHeldBack: Bool
-        /// Which start of the receiver's took it.
+        /// The receiver's start count at the delivery.
         package var startCount: Int
         package var from: Endpoint
         package var bytes: [UInt8]
@@ -56,7 +56,7 @@ package struct GossipSimulator {
 
     /// A machine with the process that runs on it, if any.
     package struct Node {
-        /// What its next start begins with, but for the generation, which each start raises.
+        /// The record for its next start, except for the generation, which each start raises.
         package var record: MemberRecord
         package var seeds: [HostAndPort]
         package var configuration: MembershipConfiguration
@@ -84,13 +84,13 @@ package struct GossipSimulator {
         /// How often it was started.
         package fileprivate(set) var startCount = 0
         fileprivate var busyUntil = Instant(nanoseconds: 0)
-        /// When a node would show its ring, by how many members are up.
+        /// Paces when the node would publish its ring, which is modelled by the number of members that are up.
         fileprivate(set) var ringPace = RingPace<Int>(now: Instant(nanoseconds: 0))
-        /// The size of the ring that it would show.
+        /// The size of the ring that it would publish.
         package fileprivate(set) var ringSize = 0
-        /// What its membership says after each call.
+        /// The membership's hash after the last call.
         package var hash: UInt64 = 0
-        /// When the wake-up comes that is on the queue and counts.
+        /// The time of the one queued wake-up that is still valid.
         fileprivate var wakeAt = Instant.distantFuture
 
         package var isRunning: Bool { membership != nil && stopReason == nil }
@@ -122,24 +122,24 @@ package struct GossipSimulator {
     package private(set) var datagramCount = 0
     /// In bytes of payload.
     package private(set) var longestDatagram = 0
-    /// By how many members were up: the nodes have shown rings of those sizes. Only counted: its order is not the seed's.
+    /// The ring sizes that nodes have published. Only counted, because a set's order is not deterministic.
     package private(set) var ringSizes: Set<Int> = []
     /// Calls into nodes so far: datagrams, deadlines and all else.
     package private(set) var callCount: UInt64 = 0
     private var random: Xoshiro256
-    /// Of the datagrams that were delivered, one in so many is kept, the last ones.
+    /// One in this many delivered datagrams is captured. Only the latest captures are kept.
     package var captureInterval = 16
     package var capturesMax = 0
     package private(set) var captures: [Capture] = []
-    /// Whether each delivery is looked at for findings.
+    /// Whether each delivery is checked for findings.
     package var isLookingAtDeliveries = false
     private var findings: [Finding] = []
-    /// No shorter datagram has a record aboard.
+    /// The minimum size of a datagram that carries a member record.
     private static let bytesWithRecordMin = 140
     private var linkFaults: [(number: Int, fault: LinkFault)] = []
     private var linkFaultNumber = 0
     private var deliveryCount = 0
-    /// Which nodes have an address. Only asked, never listed: its order is not the seed's.
+    /// The nodes at each address. Never iterated, because its order is not deterministic.
     private var owners: [Endpoint: [Int]] = [:]
     private var queue = EventQueue<Instant, Action>()
 
@@ -223,7 +223,7 @@ package struct GossipSimulator {
         queue.schedule(.resume(index), at: end)
     }
 
-    /// Lets a process go on that was stopped.
+    /// Resumes a paused process.
     package mutating func resume(_ index: Int) {
         guard nodes[index].pausedUntil != nil else { return }
         nodes[index].pausedUntil = nil
@@ -280,7 +280,7 @@ package struct GossipSimulator {
         perform(effects, of: index)
     }
 
-    /// Another course of chance on the network from here on.
+    /// Reseeds the network's random number generator.
     package mutating func reseed(_ seed: UInt64) { random = Xoshiro256(seed: seed) }
 
     // MARK: Time
@@ -302,7 +302,7 @@ package struct GossipSimulator {
     ) -> Double? {
         let start = now
         let end = now.advanced(byMilliseconds: limitMilliseconds)
-        // Looked at before time goes on by a tenth of a millisecond: most events change nothing that shows.
+        // The condition is checked only every 0.1 ms, because most events do not affect it.
         var looked = Instant(nanoseconds: 0)
         while true {
             if nextEvent.nanoseconds(since: looked) >= 100_000 {
@@ -324,7 +324,7 @@ package struct GossipSimulator {
         return true
     }
 
-    /// Puts the node's deadline on the queue. Wake-ups that came to nothing stay there and do nothing.
+    /// Schedules the node's deadline. Obsolete wake-ups stay in the queue and are ignored.
     private mutating func scheduleWake(_ index: Int) {
         let deadline = nodes[index].deadline
         guard deadline < nodes[index].wakeAt else { return }
@@ -355,7 +355,7 @@ package struct GossipSimulator {
             guard let end = nodes[index].pausedUntil, end <= now else { return }
             resume(index)
         case .serve(let index):
-            // One that crashed or was stopped meanwhile has an empty inbox, or serves it when it goes on.
+            // A node that has crashed since has an empty inbox, and a paused one processes it when it resumes.
             guard nodes[index].isRunning, nodes[index].pausedUntil == nil, nodes[index].busyUntil <= now,
                 !nodes[index].inbox.isEmpty
             else { return }
@@ -386,7 +386,7 @@ package struct GossipSimulator {
         }
     }
 
-    /// A datagram is at the socket, since it `arrived`.
+    /// Handles a datagram that reached the socket at `arrived`.
     private mutating func arrive(
         _ bytes: [UInt8],
         at index: Int,
@@ -413,7 +413,7 @@ package struct GossipSimulator {
         since arrived: Instant
     ) {
         nodes[index].busyUntil = now.advanced(byNanoseconds: nodes[index].microsecondsEach * 1000)
-        // Of what comes over TCP the kernel does not say when it came.
+        // TCP input has no kernel receive timestamp.
         let age = isStreamed ? 0 : now.nanoseconds(since: arrived)
         deliver(bytes, to: index, from: from, isStreamed: isStreamed, ageNanoseconds: age)
     }
@@ -444,7 +444,7 @@ package struct GossipSimulator {
             }
         }
         let before = nodes[index].hash
-        // Pings and acknowledgements, most of all, carry nothing to look for; who seeks a cluster keeps nothing yet.
+        // Most datagrams are pings and acks without records, and a node that has not joined stores no records yet.
         let mayHaveNews =
             isLookingAtDeliveries && bytes.count >= Self.bytesWithRecordMin
             && nodes[index].membership?.phase == .joined
@@ -515,17 +515,17 @@ package struct GossipSimulator {
         return receiver
     }
 
-    /// Who has an address: of several, one that runs.
+    /// The node at an address; if there are several, a running one.
     private func holder(of endpoint: Endpoint) -> Int? {
         guard let holders = owners[endpoint] else { return nil }
         return holders.first { nodes[$0].isRunning } ?? holders.first
     }
 
-    /// Of so many percent lost, one way, no connection comes about in any time that matters: opening one and saying one
-    /// thing takes five packets in a row, or seconds of the kernel's patience.
+    /// The one-way loss percentage at which connections count as failing: connecting and sending one message needs five
+    /// packets in a row to arrive, or else seconds of retransmissions.
     private static var lossWithoutConnections: Int { 50 }
 
-    /// Whether a connection between two addresses would come about.
+    /// Whether a connection between two addresses could be established.
     private func isConnected(_ left: Endpoint, _ right: Endpoint) -> Bool {
         guard !linkFaults.isEmpty, let first = holder(of: left), let second = holder(of: right) else { return true }
         return linkFaults.allSatisfy { _, fault in
@@ -652,15 +652,15 @@ extension GossipSimulator {
         return simulator
     }
 
-    /// All running nodes know the same, and hold exactly `count` members for up and alive.
+    /// Whether all running nodes agree, and see exactly `count` members as up and alive.
     package func agrees(up count: Int) -> Bool {
         agrees { $0.lifecycle == .up && $0.liveness == .alive } && upCount == count
     }
 
-    /// All running nodes know the same, and what they know of those that run holds.
+    /// Whether all running nodes agree, and their records of the running nodes meet the condition.
     package func agrees(_ condition: (MemberRecord) -> Bool) -> Bool {
         guard let first = nodes.indices.first(where: { nodes[$0].isRunning }) else { return false }
-        // The cheap half first: most of the time it does not hold.
+        // The cheap check comes first, because it usually fails.
         for index in nodes.indices where nodes[index].hash != nodes[first].hash && nodes[index].isRunning {
             return false
         }

@@ -1,7 +1,7 @@
 import ClusterCore
 import Raft
 
-/// What must hold at every step, whatever fails. It looks at disks and effects, and counts majorities by itself.
+/// Raft's safety invariants, checked at every step. It inspects disks and effects, and computes quorums independently.
 struct RaftChecks {
     private struct EntryID: Hashable {
         var index: UInt64
@@ -19,7 +19,7 @@ struct RaftChecks {
     /// The term of the leader that committed each of them.
     private var committedIn: [UInt64] = []
     private var leaders: [UInt64: NodeID] = [:]
-    /// For whom a voter's disk said first in a term that it votes.
+    /// The first vote that each voter persisted in each term.
     private var votes: [Voter: NodeID] = [:]
     private var entries: [EntryID: (previousTerm: UInt64, entry: LogEntry)] = [:]
 
@@ -56,7 +56,7 @@ struct RaftChecks {
         if votes[key] == nil { votes[key] = vote }
     }
 
-    /// One leader a term, elected by majorities of its newest lists, and with everything that is committed.
+    /// Each term has one leader, elected by majorities of its newest voter lists, and with all committed entries.
     mutating func note(leader: Raft) {
         let term = leader.term
         if let known = leaders[term] {
@@ -72,7 +72,7 @@ struct RaftChecks {
         expect(hasLast, "what is committed is lacking at the leader of term", term)
     }
 
-    /// Index and term name one entry, and the one before it: so logs that agree at one place agree up to there.
+    /// Log matching: index and term identify an entry and its predecessor, so logs that share it agree up to there.
     mutating func note(_ write: LogWrite) {
         guard let segment = write.segment else { return }
         var previousTerm = segment.previousTerm
@@ -88,8 +88,8 @@ struct RaftChecks {
         }
     }
 
-    /// What is committed stays as it is, also if the power went everywhere now: nobody who lacks it on disk could win an
-    /// election by what is on the disks.
+    /// A committed entry never changes, even if all nodes lost power now: given the state on the disks, no node that
+    /// lacks it could win an election.
     mutating func note(committed entry: LogEntry, at index: UInt64, by raft: Raft, disks nodes: [RaftSimulation.Node]) {
         if index <= committedCount {
             expect(committed[Int(index) - 1] == entry, "committed, and another now, is entry", index)

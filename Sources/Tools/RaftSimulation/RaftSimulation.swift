@@ -1,6 +1,6 @@
-// The log of up to five nodes in virtual time: messages that are lost, doubled, late and out of order, nodes that crash,
-// networks that split, disks that are slow, fail, and lose what was not synced, voters that change. A seed is one course of
-// events, and `RaftChecks` looks at every step of it.
+// Simulates the log of up to five nodes in virtual time, with lost, duplicated, delayed and reordered messages,
+// crashes, partitions, voter changes, and disks that are slow, fail or lose unsynced writes. The seed determines the
+// run, and `RaftChecks` checks every step of it.
 
 package import ClusterCore
 package import Raft
@@ -13,7 +13,7 @@ package struct RaftSimulation {
         package var raft: Raft?
         package var disk: StoredLog
         var write: LogWrite?
-        /// Counts starts: what was meant for an earlier one is void.
+        /// Counts starts, so that events for an earlier process are ignored.
         package var run = 0
         var appliedIndex: UInt64 = 0
         var deadline = Instant.distantFuture
@@ -38,27 +38,27 @@ package struct RaftSimulation {
     /// The first thing that went wrong; nil where nothing did.
     package var breach: String? { checks.breach }
     var commandCount: UInt64 = 0
-    /// Nodes with a bit here reach only each other, and so do the rest. One more bit than there are nodes, for who looks
-    /// on from beside them.
+    /// The partition as a bit mask: nodes reach each other only if their bits are equal. It has one extra bit, for an
+    /// observer outside the nodes.
     package private(set) var side: UInt8 = 0
     var isHealed = false
-    /// How long a split or its end lasts at least, in milliseconds.
+    /// The minimum duration of a partition, and of the healed period after it, in milliseconds.
     package var splitMilliseconds: UInt64 = 0
     private var splitUntil = Instant(nanoseconds: 0)
     /// Whether changes of voters take their second step here, and not by `finishVoterChange`.
     package var finishesChanges = true
-    /// Whether logs are cut short by snapshots.
+    /// Whether logs are compacted by snapshots.
     package var hasSnapshots = true
 
-    // What this seed is like.
+    // Parameters drawn from the seed.
     let lossPercent: Int
     let latePercent: Int
     let diskMicroseconds: UInt64
-    /// So often something happens to the nodes.
+    /// The interval between faults.
     package var faultMilliseconds: UInt64
 
-    /// - Parameter messageBytesMax: bytes of a command, and of what a message carries. The least that a command needs makes
-    ///   logs differ in most places, and snapshots come in parts.
+    /// - Parameter messageBytesMax: the size limit of a command and of a message's payload. The smallest value that
+    ///   fits a command makes logs diverge most, and splits snapshots into parts.
     package init(seed: UInt64, rules: RaftRules = .all, messageBytesMax: Int = 24) {
         random = Xoshiro256(seed: seed)
         lossPercent = [0, 3, 20].randomElement(using: &random) ?? 0
@@ -99,7 +99,7 @@ package struct RaftSimulation {
         return checks.breach ?? "the log does not go on after the faults: \(nodes.map(\.appliedIndex))"
     }
 
-    /// Lets events happen up to an instant, or to the first that breaks a promise.
+    /// Runs until that instant, or until the first violation.
     package mutating func run(until end: Instant) {
         while checks.breach == nil {
             var next = queue.nextTime ?? .distantFuture
@@ -149,7 +149,7 @@ package struct RaftSimulation {
         queue.schedule(event, at: now.advanced(byNanoseconds: delay * 1000))
     }
 
-    /// Lets a node do something, and does what it wants done.
+    /// Calls a node's Raft instance, and carries out its effects.
     private mutating func act(_ index: Int, _ work: (inout Raft, Instant, inout [RaftEffect]) -> Void) {
         guard nodes[index].raft != nil else { return }
         var effects: [RaftEffect] = []
@@ -230,7 +230,7 @@ package struct RaftSimulation {
         checks.note(ballot: nodes[index].disk.ballot, of: nodes[index].id)
     }
 
-    /// Of the write under way a beginning may reach the disk.
+    /// A prefix of the write in flight may reach the disk.
     private mutating func tearWrite(at index: Int) {
         guard var torn = nodes[index].write else { return }
         nodes[index].write = nil
@@ -327,7 +327,7 @@ package struct RaftSimulation {
         act(index) { raft, now, effects in _ = raft.propose(command, now: now, effects: &effects) }
     }
 
-    /// Has the new voters decide alone, if that node leads and both lists are committed.
+    /// Leaves joint consensus, if that node leads and the joint configuration is committed.
     package mutating func finishVoterChange(at index: Int) {
         act(index) { raft, now, effects in _ = raft.finishVoterChange(now: now, effects: &effects) }
     }
@@ -336,13 +336,13 @@ package struct RaftSimulation {
         isHealed = true
         side = 0
         for index in nodes.indices {
-            // Who lost its disk needs a new start.
+            // A node whose disk has failed needs a restart.
             if nodes[index].raft?.hasStorageFailed == true { crash(index, forMicroseconds: 0) }
             if nodes[index].raft == nil { start(index) }
         }
     }
 
-    /// Whether somebody leads and all nodes have applied what it has committed in its term.
+    /// Whether there is a leader, and all nodes have applied what it has committed in its term.
     var hasConverged: Bool {
         guard let leader, let raft = nodes[leader].raft, raft.commitIndex == raft.last.index else { return false }
         return raft.commitIndex == checks.committedCount && nodes.allSatisfy { $0.appliedIndex == raft.commitIndex }

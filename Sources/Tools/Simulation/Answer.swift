@@ -1,4 +1,4 @@
-/// What a server said to one request.
+/// A server's reply to one request.
 enum Answer {
     struct Value {
         var key: String
@@ -13,7 +13,7 @@ enum Answer {
 
     case line(String)
     case values([Value])
-    /// The words of a meta answer's line, and the value behind it.
+    /// The tokens of a meta reply's line, and the value after it.
     case meta([Substring], String?)
     case error(String)
 

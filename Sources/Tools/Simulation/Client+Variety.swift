@@ -1,14 +1,14 @@
 import ClusterCore
 
-// Requests beyond those that every run has. Their keys are the same, so each is judged together with all others.
+// Less common requests. They use the same keys as the basic ones, so all are checked together.
 
 extension World {
-    /// Keys of counters that fall and of lists that grow at the front begin here.
+    /// The first key of the counters that use `decr` and of the lists that use `prepend`.
     static let firstReversedKey = 100
     private static let reversedKeys = 4
     /// Wall clocks of two nodes differ by this at most, and expiry counts whole seconds.
     var expiryTolerance: UInt64 { (UInt64(2 * options.skewMilliseconds) + 1000) * 1_000_000 }
-    /// Seconds that outlast every run.
+    /// A time to live that outlasts every run.
     private static let longLifeSeconds = 5000
 
     /// A request of the rarer kinds.
@@ -45,7 +45,7 @@ extension World {
                 command(.replace(key, write: number)), "replace \(registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n"
             )
         case 5:
-            // Nobody hears of the first one; the answer to the second shows that it left none.
+            // The set has no reply, and the reply to the get verifies that none was sent.
             let text = write(key).text
             let get = Command(kind: .get([key]), invoked: time, quietKey: key)
             return (get, "set \(registers[key]) 0 0 \(text.utf8.count) noreply\r\n\(text)\r\nget \(registers[key])\r\n")
@@ -70,13 +70,13 @@ extension World {
         return Int.random(in: 0...bytesMax, using: &client.random)
     }
 
-    /// What a counter that falls answers, as if it rose: from its base upwards.
+    /// Maps the value of a decrementing counter to that of one that increments from the same base.
     static func risen(_ value: UInt64, of key: Int) -> UInt64 {
         guard key >= firstReversedKey else { return value }
         return value / 1_000_000 * 1_000_000 + (999_999 - value % 1_000_000)
     }
 
-    /// A list that grows at the front, as if it grew at its end.
+    /// Maps a list built by `prepend` to one built by `append`.
     static func appended(_ text: String, of key: Int) -> String {
         guard key >= firstReversedKey, let start = text.lastIndex(of: "s") else { return text }
         return String(text[start...] + text[..<start])

@@ -8,17 +8,17 @@ import SimulationSupport
 /// A client of the cluster: one connection at a time, a few requests in flight.
 final class Client {
     let index: Int
-    /// Whether it asks for keys that nobody has made yet; see `Race`.
+    /// Whether it requests keys that do not exist yet; see `Race`.
     let isRacer: Bool
     var random: Xoshiro256
-    /// Rises with each connection; input of an earlier one is void.
+    /// Incremented for each connection, so that input for an earlier one is ignored.
     var life = 0
     var process: Process?
     var thread = 0
     var session: ClientSession?
     /// See `ClientSession.address`.
     var address: UInt64 = 0
-    /// If set, this is only its socket, and it sends the requests and takes the replies.
+    /// If set, this client is only that application's socket, and the application sends requests and takes replies.
     weak var application: ApplicationConnection?
     var input: [UInt8] = []
     var output: [UInt8] = []
@@ -26,13 +26,13 @@ final class Client {
     var lastAnswer: Answer?
     var sentAt: UInt64 = 0
     var heardAt: UInt64 = 0
-    /// Whether this is only what a client has left in a connection that it closed.
+    /// Whether this only holds the input left in a connection that its client has closed.
     var isClosed = false
-    /// What `gets` said last: key, unique, and the write that was seen.
+    /// The latest results of `gets`: key, unique, and the write that was seen.
     var uniques: [(key: Int, unique: UInt64, write: Int, seen: UInt64)] = []
-    /// Races of which the answer never came, until the world takes note.
+    /// Races whose reply never arrived, until the world has recorded them.
     var lostRaces: [Int] = []
-    /// Counters and lists that this client found missing and must make.
+    /// Counters and lists that this client found missing and must create.
     var missing: [(isCounter: Bool, key: Int)] = []
 
     init(index: Int, isRacer: Bool = false, seed: UInt64) {
@@ -58,7 +58,7 @@ final class Client {
         application?.noteClosed()
     }
 
-    /// The connection is gone: what was asked may have happened.
+    /// The connection is lost, so the requests in flight have an unknown outcome.
     func lose(in world: World) {
         for command in inFlight { world.noteUnknownOutcome(of: command, self, isAbandoned: process?.isAlive == true) }
         lostRaces += inFlight.compactMap { if case .race(let race) = $0.kind { race } else { nil } }
@@ -78,7 +78,7 @@ extension World {
     static let listKeys = 8
     static var clientPatienceMilliseconds: UInt64 { 12_000 }
 
-    /// Clients begin, or go on.
+    /// Starts or resumes the clients.
     package func startWorkload() {
         guard !isWorkloadRunning else { return }
         isWorkloadRunning = true
@@ -87,13 +87,13 @@ extension World {
 
     package func stopWorkload() { isWorkloadRunning = false }
 
-    /// A client looks at what it could do.
+    /// Runs a client's next step.
     func turn(_ client: Client) {
         timeOut(client)
         if !client.inFlight.isEmpty {
             if time - client.sentAt > Self.clientPatienceMilliseconds * 1_000_000 {
                 log("client \(client.index) gives up on \(client.process?.node.name ?? "nobody")")
-                // One that paused answers once it goes on.
+                // A paused node is excused, because it replies when it resumes.
                 let patience = Self.clientPatienceMilliseconds * 1_000_000
                 if let process = client.process, !process.isPaused, time - process.resumedAt > patience,
                     !mayWaitForMemory(client, process)
@@ -234,7 +234,7 @@ extension World {
         }
     }
 
-    /// Who clients are where there are tenants: all that have not logged in belong to one.
+    /// The users of a run with tenants. All clients that have not logged in belong to one tenant.
     static let users: Users = {
         do throws(UsersError) {
             return try Users("default own read,write,flush,list -\nother other read,write,flush,list -")
@@ -243,8 +243,8 @@ extension World {
         }
     }()
 
-    /// Clients of another tenant write keys of the same names at some node, and flush all that their tenant has. Nobody else
-    /// may notice.
+    /// Another tenant's clients write keys with the same names at some node, and flush their tenant. This must not
+    /// affect any other client.
     package func flushOther() {
         let open = runningMembers.filter { $0.isOpen && !$0.drainFinished }
         guard options.load.hasTenants, let process = open.randomElement(using: &random) else { return }

@@ -5,10 +5,10 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 
-/// Mutated conversations of clients, in text, meta and binary, for the sessions of a node that serves everything: nothing
-/// may trap, hang, or keep more than its limit.
+/// Feeds mutated text, meta and binary client input to the sessions of a node that serves all slices. Nothing may trap,
+/// hang or exceed its memory limit.
 package final class ClientFuzzer {
-    /// What came of it so far.
+    /// The results so far.
     package struct Counts: Sendable {
         package var conversations: UInt64 = 0
         package var bytes: UInt64 = 0
@@ -28,7 +28,7 @@ package final class ClientFuzzer {
         )
     )
     private var random: Xoshiro256
-    /// Nobody is let in without a login; or everybody is, as `default`.
+    /// Two users files: one requires a login, and the other admits everyone as `default`.
     private let users: [Users]
 
     /// The largest item that sessions take, in bytes.
@@ -134,15 +134,15 @@ package final class ClientFuzzer {
         }
     }
 
-    /// A client that says this, in random pieces, and then goes. `place` puts what the session has not taken yet where
-    /// one byte read too far is noticed.
+    /// Sends these bytes in random pieces, and then disconnects. `place` puts the unconsumed input where an
+    /// out-of-bounds read is detected.
     package func take(_ bytes: [UInt8], _ place: ([UInt8], (UnsafeRawBufferPointer) -> Int) -> Int) {
         counts.conversations += 1
         counts.bytes += UInt64(bytes.count)
         turn.context.now.instant = turn.context.now.instant.advanced(byMilliseconds: 10)
         turn.context.now.unixMilliseconds += 10
         let session = ClientSession(token: 0, itemBytesMax: Self.itemBytesMax)
-        // A third of them meets a node without users.
+        // A third of the inputs go to a node without a users file.
         if let users = (users + [nil]).randomElement(using: &random) ?? nil {
             plane.adopt(users)
             plane.open(session)

@@ -1,4 +1,4 @@
-/// One request as the judge sees it.
+/// One request as the checker sees it.
 struct Command {
     enum Kind {
         case get([Int])
@@ -22,7 +22,7 @@ struct Command {
 
     var kind: Kind
     var invoked: UInt64
-    /// The key whose item it lets live for good.
+    /// The key whose expiry it extends beyond the end of the run.
     var prolonged: Int?
     /// The key of a `set noreply` in front of it.
     var quietKey: Int?

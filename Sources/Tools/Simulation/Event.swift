@@ -7,19 +7,19 @@ import SimulationSupport
 enum Event {
     enum Kind {
         case datagram(from: Endpoint, node: Int, bytes: [UInt8], isStreamed: Bool)
-        /// A call has reached the called machine.
+        /// A connection attempt has reached the target machine.
         case called(Connection)
         case segment(Connection, toOpener: Bool, bytes: [UInt8])
-        /// One end hears that the other is gone.
+        /// One end learns that the other has closed.
         case closed(Connection, toOpener: Bool)
-        /// One end gives up by itself: what it sent was not acknowledged for long.
+        /// One end times out, because its data has not been acknowledged.
         case gaveUp(Connection, atOpener: Bool)
         case wake(Process, thread: Int)
         case post(Process, thread: Int, ThreadMessage)
         case exchange(Process, bytes: [UInt8], answerTo: Process?)
-        /// The disk has so many changes of the cluster log; `number`: of the write, nil where the log was replaced.
+        /// That many changes of the cluster log are synced. `number` is the write's; nil if the log was replaced.
         case synced(Process, Int, number: Int?)
-        /// The disk has the generation in which the process goes on.
+        /// The process's next generation is on disk.
         case began(Process, generation: UInt64)
         case disk(Process, DiskDriver.Event)
         /// A process that has become a new node starts again.

@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// What clients asked and heard, and whether it can be true.
+/// Records the clients' requests and replies, and checks their consistency.
 ///
 /// A read may return any write that was not certainly overwritten before the read began: some write or delete that
 /// began after the returned one was acknowledged and that had taken effect (was acknowledged, or seen by a read that
@@ -12,19 +12,19 @@ final class History {
         var number: Int
         var isDelete: Bool
         var invoked: UInt64
-        /// When its client heard that it was done; never for one that was lost.
+        /// When its client got the acknowledgement; `.max` if it never did.
         var acknowledged = UInt64.max
         /// When it had certainly taken effect: acknowledged, or seen.
         var effectiveBy = UInt64.max
         /// When its client timed out. If it has any effect, that precedes the writes that began later.
         var abandonedAt = UInt64.max
-        /// When it ends by itself, by a clock that is right.
+        /// When it expires, by an accurate clock.
         var expiresAt = UInt64.max
         /// How long after its answer a flush takes effect, in nanoseconds.
         var delay: UInt64 = 0
         /// It certainly has no effect.
         var isVoid = false
-        /// So large that there may be no room for it. What the key had is gone then, before its client hears of it.
+        /// So large that it may be refused for lack of room, which removes the old value before the reply arrives.
         var isLarge = false
         var paddingBytes = 0
         /// When a delete has failed, or a value was refused for lack of room. See `LateRemovals` for the time after that.
@@ -79,7 +79,7 @@ final class History {
     private var lives: UInt64 = 0
     private var writes: [Int: [Write]] = [:]
     private var flushes: [Write] = []
-    /// For each key until when something may have been under way that makes its life longer than any run.
+    /// For each key, until when a request may have been in flight that extends its expiry beyond the run.
     private var prolongedAt: [Int: UInt64] = [:]
     private var counters: [Int: [Counter]] = [:]
     private var increments: [Int: [Increment]] = [:]
@@ -87,7 +87,7 @@ final class History {
     private var appends: [Int: [Append]] = [:]
     private var absences = Absences()
 
-    /// How long a request that was given up may still take effect: until a node that paused goes on.
+    /// How long a request may still take effect after its client gave up: until a paused node resumes.
     private static let aftermathNanoseconds: UInt64 = 20_000_000_000
 
     private func fail(_ text: String) { onFailure?(text) }
@@ -173,13 +173,13 @@ final class History {
         return counter
     }
 
-    /// What the key has may last for good from now on.
+    /// From now on, the key's item may outlast the run.
     func prolong(_ key: Int, at time: UInt64) { prolongedAt[key] = max(prolongedAt[key, default: 0], time) }
 
     /// `delay`: how long after its answer it has certainly taken effect, in nanoseconds.
     func beginFlush(at time: UInt64, delay: UInt64 = 0) -> Int {
         counter += 1
-        // The newest flush counts: an earlier one that was to come later does not come any more.
+        // A new flush cancels earlier delayed flushes that are still pending.
         for index in flushes.indices where flushes[index].delay > 0 && flushes[index].effectiveBy > time {
             flushes[index].isVoid = true
         }
@@ -207,7 +207,7 @@ final class History {
         }
     }
 
-    /// No answer, or an error: it may have happened.
+    /// No reply, or an error: the command may or may not have taken effect.
     func lost(_ command: Command, at time: UInt64) {
         if case .delete(let key, let number) = command.kind,
             let index = writes[key]?.lastIndex(where: { $0.number == number })
@@ -226,7 +226,7 @@ final class History {
         writes[key]?[index].abandonedAt = time
     }
 
-    /// There was no room for a value: what the key had is gone with it. Returns false unless the value was a large one.
+    /// A value was refused for lack of room, which removes the old one. Returns false unless the value was large.
     func refuseLarge(_ command: Command, at time: UInt64) -> Bool {
         guard case .set(let key, let number) = command.kind,
             let index = writes[key]?.lastIndex(where: { $0.number == number && $0.isLarge })
@@ -247,7 +247,7 @@ final class History {
         // One side of a split may have refused what the other had carried out.
         if write.isVoid { failOutsideSplit(write.invoked, "r\(key) shows write \(number), which was refused") }
         if write.expiresAt != .max, write.acknowledged != .max, prolongedAt[key, default: 0] < write.invoked {
-            // It was carried out at its answer at the latest, and its life counts from there.
+            // It was executed by its acknowledgement at the latest, so its time to live counts from there.
             let gone = write.expiresAt + (write.acknowledged - write.invoked) + tolerance
             if command.invoked > gone {
                 failOutsideSplit(
@@ -300,8 +300,8 @@ final class History {
         return flushes.contains { end(of: $0) >= storedAt } ? .absent(.flushed) : .stored(storedAt)
     }
 
-    /// A cas that succeeded: nothing may have come between the read of what it expected, which ended at `seen`, and the
-    /// cas.
+    /// Checks a successful cas: no write may have come between it and the read of the expected value, which ended at
+    /// `seen`.
     func exchanged(_ key: Int, expected: Int, seen: UInt64, write: Int, _ command: Command, at time: UInt64) {
         for other in writes[key] ?? [] where other.number != expected && other.number != write && !other.isVoid {
             guard other.invoked > seen, other.acknowledged < command.invoked else { continue }

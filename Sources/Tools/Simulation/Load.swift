@@ -1,8 +1,8 @@
 package import ClusterCore
 
-/// What clients ask for, and what room and speed nodes have for it.
+/// The clients' workload, and the nodes' memory and speed.
 package struct Load: Hashable, Sendable {
-    /// How many keys hold single values; few are fought over, many fill the memory.
+    /// How many keys hold single values; few cause contention, and many fill the memory.
     package var registerKeys = 160
     /// So many pairs of these keys have one hash each, unless a tenant's prefix separates them.
     package var collidingPairs = 0
@@ -10,7 +10,7 @@ package struct Load: Hashable, Sendable {
     package var isVaried = false
     /// So many of the clients only read, and so are not held up by their writes.
     package var readers = 0
-    /// The longest value that is usual, beyond its key and number, in bytes.
+    /// The maximum size of an ordinary value beyond its key and number, in bytes.
     package var valueBytesMax = 40
     /// One value in so many has up to 1 MB; 0: none.
     package var largeOneIn = 0
@@ -27,7 +27,7 @@ package struct Load: Hashable, Sendable {
     package var bufferBytes: Int?
     /// The speed of each connection between nodes; nil: bytes never queue.
     package var linkBytesPerSecond: Int?
-    /// One turn in eight of a node's workers takes up to so long, in milliseconds: its clock was read at its begin. 0: none does.
+    /// One worker iteration in eight takes up to this many milliseconds after it has read its clock; 0: none does.
     package var turnMillisecondsMax: UInt64 = 0
     /// A command reaches the replication thread up to so many milliseconds late.
     package var lagMillisecondsMax: UInt64 = 0
@@ -47,7 +47,7 @@ package struct Load: Hashable, Sendable {
     package var hasTenants = false
     /// Each start and each reload of a node draws its compression anew.
     package var hasCompression = false
-    /// What a machine has sent and the network lost is not sent again once its power is gone.
+    /// Lost packets are not retransmitted once their sender has lost power.
     package var diesWithPower = false
     /// Whether nodes look for sick members, as real ones always do. Their probes change the order of all later events.
     package var hasQuarantine = false
@@ -56,7 +56,7 @@ package struct Load: Hashable, Sendable {
 
     package init() {}
 
-    /// Several peculiarities at once, each in a part of the seeds.
+    /// Draws a load. Each special option is on in some of the seeds, so that they combine.
     package static func random(using random: inout Xoshiro256) -> Load {
         func isDrawn(oneIn count: Int) -> Bool { Int.random(in: 0..<count, using: &random) == 0 }
         var load = Load()

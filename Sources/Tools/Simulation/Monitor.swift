@@ -14,20 +14,20 @@ struct Monitor {
     var misses: UInt64 = 0
     var hasEvicted = false
     var refusals: [String] = []
-    /// Nodes that were hurt since all was well last.
+    /// Nodes that a fault has affected since the cluster last settled.
     var impaired: Set<Int> = []
-    /// Of those, nodes that are all there, but whose connections broke: a replica there may prove nothing for a while.
-    /// Nothing is lost by that alone.
+    /// Of those, nodes that have all their data but whose connections broke, so that their replicas may not count as in
+    /// sync for a while. That alone loses nothing.
     var doubted: Set<Int> = []
-    /// For each node that was late for others while nobody was hurt, until when its replicas may not count: who is lost then
-    /// can take with it what no other has.
+    /// For each node that was a late replica while no node was impaired: until when its replicas may be out of sync. A
+    /// node that fails before then may have the only copy of an item.
     var lateUntil: [Int: UInt64] = [:]
     var crashed: Set<Int> = []
-    /// Nodes that were told to stop since all was well last: they leave what they have to others, but fewer replicas of it.
+    /// Nodes stopped in order since the cluster last settled. They hand off their slices, but leave fewer replicas.
     var stopped: Set<Int> = []
     /// Of those, nodes that come back with their items.
     var keeping: Set<Int> = []
-    /// When all was well last.
+    /// When the cluster last settled.
     var calmSince: UInt64 = 0
     /// A step has begun a fault or a planned change since then.
     var isDisturbed = false
@@ -36,7 +36,7 @@ struct Monitor {
     var apartAt: UInt64 = 0
     /// The cluster has settled with three members or more.
     var hasHadThree = false
-    /// More nodes are hurt than there are replicas beside the primary.
+    /// More nodes are impaired than there are replicas beside the primary.
     var isLossAllowed = false
     /// The fewest replicas that the cluster may have been using since it last settled.
     var replicas = 0
@@ -55,9 +55,9 @@ struct Monitor {
     /// The highest epoch in which each slice was ever served.
     var served: [UInt32] = Array(repeating: 0, count: Slice.count)
     var looks: UInt64 = 0
-    /// For each slice since when nobody serves it; 0 where somebody does.
+    /// For each slice, since when it has had no primary; 0 while it is served.
     var bareSince: [UInt64] = Array(repeating: 0, count: Slice.count)
-    /// The longest time for which a slice was not served, in milliseconds, since these times were last begun anew.
+    /// The longest time for which a slice was not served since `beginTimes`, in milliseconds.
     var longestBareMilliseconds: UInt64 = 0
     /// The longest that a client of a node without faults waited for the answer to a write, in milliseconds, since then.
     var longestWriteMilliseconds: UInt64 = 0
@@ -65,7 +65,7 @@ struct Monitor {
     var longestReadMilliseconds: UInt64 = 0
     /// For each ring that a node had, by its hash: a hash of all its owners, and who had it.
     var rings: [UInt64: (owners: UInt64, node: String)] = [:]
-    /// The version of each process's topology at the last look, by the process's number.
+    /// The version of each process's topology at the last check, by the process's number.
     var topologies: [Int: UInt64] = [:]
 }
 
@@ -81,10 +81,10 @@ extension World {
         }
     }
 
-    /// More nodes are hurt than a slice has replicas beside its primary.
+    /// Whether more nodes are impaired than a slice has replicas beside its primary.
     ///
-    /// Who stops leaves nothing behind without a replica, so stops alone lose nothing while anybody is left. What they leave
-    /// has a replica less until all is well again.
+    /// A node that stops in order hands off all its slices, so stops alone lose nothing while any node is left. Those
+    /// slices have one replica fewer until the cluster has settled.
     private var areReplicasExhausted: Bool {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
         let storing = members.map(\.index).filter { weight(of: $0) > 0 }
@@ -92,11 +92,11 @@ extension World {
             return monitor.stopped.isSuperset(of: storing) && !monitor.stopped.isSubset(of: monitor.keeping)
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
-        // Of few nodes, not all replicas find a place.
+        // A small cluster may have too few nodes for all replicas.
         return monitor.impaired.union(monitor.stopped).union(late).count > min(monitor.replicas, storing.count - 1)
     }
 
-    /// Looks at all nodes at once.
+    /// Checks the invariants that span all nodes.
     func checkInvariants() {
         if areReplicasExhausted { monitor.isLossAllowed = true }
         monitor.looks += 1
@@ -115,7 +115,7 @@ extension World {
         if let problem = doublePrimary() ?? unequalRing() { fail(problem) }
     }
 
-    /// Slices that two nodes serve, epochs that fell, and streams that did not say the same at both ends.
+    /// Finds slices with two primaries, epochs that decreased, and streams whose two ends disagree.
     private func doublePrimary() -> String? {
         var primaries: [Int32] = Array(repeating: -1, count: Slice.count)
         var served: [UInt32] = []
@@ -147,7 +147,7 @@ extension World {
         return problem
     }
 
-    /// Keeps since when nobody serves each slice.
+    /// Tracks since when each slice has had no primary.
     private func noteBare(_ primaries: [Int32]) {
         var bareSince: [UInt64] = []
         swap(&bareSince, &monitor.bareSince)
@@ -164,7 +164,7 @@ extension World {
         monitor.longestBareMilliseconds = max(monitor.longestBareMilliseconds, longest / 1_000_000)
     }
 
-    /// From here on, waiting and slices without a primary are timed anew.
+    /// Restarts the measurement of request latencies and of times without a primary.
     func beginTimes() {
         monitor.longestBareMilliseconds = 0
         (monitor.longestWriteMilliseconds, monitor.longestReadMilliseconds) = (0, 0)
@@ -188,7 +188,7 @@ extension World {
         fail("SLOW READ: a read took \(monitor.longestReadMilliseconds) ms, more than \(limit)")
     }
 
-    /// Two nodes whose rings have one hash and other owners.
+    /// Finds two nodes whose rings have the same hash but different owners.
     private func unequalRing() -> String? {
         for process in runningMembers where process.isAlive {
             let topology = process.control.topology
@@ -235,11 +235,11 @@ extension World {
             process.drainFinished = true
             checkDrain(process)
         case .late(let name) where monitor.impaired.isEmpty:
-            // It is told at most once a second.
+            // The event is reported at most once a second.
             if let index = nodes.firstIndex(where: { $0.name == name }) {
                 monitor.lateUntil[index] = time + 1_500_000_000
             }
-        // A side that went on alone comes to the other with nothing, and what was written there is nowhere.
+        // A side that continued without a quorum discards its data when it rejoins, so its writes are lost.
         case .rejoins:
             process.hasRejoined = true
             if !isSafe { monitor.isLossAllowed = true }
@@ -247,8 +247,8 @@ extension World {
         }
     }
 
-    /// A drain that says that it is done: the node serves nothing, and what others serve has its full set there. A slice that
-    /// nobody serves is on its way between two of them, and has arrived when the node ends.
+    /// Checks a completed drain: the node serves nothing, and the slices that others serve are fully replicated there.
+    /// A slice without a primary is in a handoff between two others, which must be complete when the node exits.
     private func checkDrain(_ process: Process) {
         var lacking = 0
         let others = runningMembers.filter { $0.isAlive && $0 !== process }
@@ -268,7 +268,7 @@ extension World {
         }
     }
 
-    /// The node has ended: what nobody served when its drain was done has a primary.
+    /// The drained node has exited, so the slices that were unserved at the end of its drain must have a primary.
     func checkArrivals(_ process: Process) {
         for other in runningMembers where other.isAlive && other !== process {
             other.shards.withEach { shard in shard.servedSlices { slice, _ in process.awaitedSlices.remove(slice) } }
@@ -278,13 +278,13 @@ extension World {
         }
     }
 
-    // MARK: - All is well
+    // MARK: - Settling
 
-    /// Nil where the cluster is as the ring wants it; else what is not.
+    /// Describes why the cluster has not settled in its desired placement; nil if it has.
     package func unrest() -> String? {
         let alive = runningMembers
         guard !alive.isEmpty else { return "nobody is there" }
-        // What a loss holds up can still get a node fenced.
+        // Data that packet loss has delayed can still get a node fenced.
         let isLate = connections.contains { connection in
             connection.atOpener.isOpen && connection.atAcceptor.isOpen
                 && max(connection.atOpener.lastArrival, connection.atAcceptor.lastArrival) > time + 50_000_000
@@ -303,7 +303,7 @@ extension World {
             guard case .joined = snapshot.phase else { return "\(process.node.name) has not joined" }
             guard snapshot.lifecycle == .up else { return "\(process.node.name) is \(snapshot.lifecycle)" }
             guard snapshot.hasLease else { return "\(process.node.name) has no lease" }
-            // Until then the end of one node can be that of the log.
+            // Until the voters are complete, one node's failure can cost the log its quorum.
             guard process.control.hasAllVoters else { return "\(process.node.name) misses voters" }
             if let ring, ring != snapshot.ringHash { return "\(process.node.name) has another ring" }
             ring = snapshot.ringHash
@@ -344,7 +344,7 @@ extension World {
         return found.map { "\(process.node.name) is removing a replica that slice \($0) needs" }
     }
 
-    /// A replica that the log names and that lacks something.
+    /// Finds a replica that the log lists as in sync, but that lacks data.
     private func missingReplica(_ alive: [Process]) -> String? {
         for process in alive {
             let topology = process.control.topology
@@ -370,7 +370,7 @@ extension World {
         return nil
     }
 
-    /// Who believes in a wrong primary.
+    /// Finds a node whose view of a slice's primary is wrong.
     private func disagreement(_ alive: [Process]) -> String? {
         var primaries: [NodeGeneration?] = Array(repeating: nil, count: Slice.count)
         for process in alive {
@@ -389,7 +389,7 @@ extension World {
         return nil
     }
 
-    /// Logs what every node is for the first slices that nobody serves.
+    /// Logs every node's role for the first few unserved slices.
     private func describeBare() {
         let alive = runningMembers
         var held: [Bool] = Array(repeating: false, count: Slice.count)
@@ -422,7 +422,7 @@ extension World {
         }
     }
 
-    /// Waits until all is well; a failure where that takes longer than `limit` milliseconds.
+    /// Waits until the cluster has settled. Fails if that takes longer than `limit` milliseconds.
     package func settle(within limit: UInt64) {
         var last: String?
         let isDone = run(atMostMilliseconds: limit) {

@@ -5,7 +5,7 @@ struct Network {
     /// Datagrams lost, in thousandths.
     var lossThousandths: UInt64 = 5
     var duplicateThousandths = Network.usualDuplicateThousandths
-    /// Packets of connections lost, in thousandths, either way: the kernel sends again, and what comes later waits.
+    /// TCP packet loss in both directions, in thousandths. Later data waits for the retransmission.
     var linkLossThousandths: UInt64 = 0
     /// The usual delay in microseconds.
     var delayMicroseconds = Network.usualDelayMicroseconds
@@ -43,8 +43,8 @@ struct Network {
 
     mutating func unblockAll() { blocked = [] }
 
-    /// How long the kernel takes to bring a segment through a loss, in nanoseconds: it waits 200 ms before it sends again,
-    /// and twice as long each time. What is lost of the answers counts too.
+    /// The delay of a segment by retransmissions, in nanoseconds. The kernel's timeout starts at 200 ms and doubles
+    /// each time. Lost acknowledgements count too.
     func retransmissionDelay(first: UInt64 = 200_000_000, using random: inout Xoshiro256) -> UInt64 {
         guard linkLossThousandths > 0 else { return 0 }
         var delay: UInt64 = 0
@@ -60,7 +60,7 @@ struct Network {
         return delay
     }
 
-    /// Longer rows of losses are rare, and a call that waits a minute for its turn tells nothing more.
+    /// Longer runs of losses are rare, and a connection attempt that waits a minute tests nothing new.
     private static let retransmissionsMax = 4
 
     func delay(using random: inout Xoshiro256) -> UInt64 {

@@ -31,9 +31,9 @@ final class Connection {
         var busyUntil: UInt64 = 0
         /// Bytes towards this end that a fault holds back.
         var held: [[UInt8]] = []
-        /// The other end's close is behind what is held.
+        /// The other end's close follows the held bytes.
         var isCloseHeld = false
-        /// A time at which this end gives up is set.
+        /// This end's timeout is scheduled.
         var willGiveUp = false
         /// Frames that this end has not sent, and whether they leave with the present turn.
         var output: [UInt8] = []
@@ -48,7 +48,7 @@ final class Connection {
     let id: UInt32
     let opener: Process
     let openerThread: Int
-    /// The member that the opener means.
+    /// The member that the opener intends to reach.
     let peer: PeerNumber
     let target: Int
     /// Nil for a direct connection.
@@ -87,13 +87,13 @@ final class SimulatedThread {
     var feed = TopologyFeed()
     /// Connections that have output of this turn, in order.
     var dirty: [Connection] = []
-    /// Connections with frames that wait for others, and until when.
+    /// Connections with non-urgent frames that wait to be batched, and the deadline for sending those.
     var patient: [Connection] = []
     var patientUntil = UInt64.max
-    /// Of a worker; and when the next turn ends at the latest, where frames wait for it.
+    /// A worker's cork, and the latest end of the next iteration while frames are corked.
     var cork = LinkCork()
     var corkedUntil = UInt64.max
-    /// When the wake that is scheduled comes; nil: none.
+    /// The time of the scheduled wake-up, if any.
     var wakeAt: UInt64?
     var lastPost: UInt64 = 0
 
@@ -126,13 +126,13 @@ final class WorkerBox {
     }
 }
 
-/// One generation of a node.
+/// One process of a node or gateway.
 final class Process {
     let node: SimulatedNode
     let number: Int
     /// The newest cluster version that its program supports.
     let program: ClusterVersion
-    /// Rises where the others fenced the process and it went on.
+    /// Increases when the process is fenced and rejoins.
     var generation: UInt64
     let shards: ShardTable
     var control: ControlPlane
@@ -154,7 +154,7 @@ final class Process {
     /// The frames and datagrams that it has received.
     var received = NodeWork()
     var threads: [SimulatedThread] = []
-    /// The present turn of the workers, which have theirs together, in virtual time, where turns take some.
+    /// The virtual time span of the current iteration, which all workers share, if iterations take time.
     var workersTurn: Range<UInt64> = 0..<0
     var isAlive = true
     var isPaused = false
@@ -211,7 +211,7 @@ final class Process {
     var replicationThread: SimulatedThread { threads[threads.count - 1] }
 }
 
-/// The cluster log on a machine's disk: as the kernel has it, and as it is without power.
+/// The cluster log on a machine's disk: as in the page cache, and as it would be after a power loss.
 struct SimulatedLogDisk {
     private enum Change {
         case write(LogWrite)
@@ -220,7 +220,7 @@ struct SimulatedLogDisk {
 
     private(set) var log = StoredLog()
     private var syncedLog = StoredLog()
-    /// What the second lacks of the first, oldest first.
+    /// The changes that are not durable yet, oldest first.
     private var unsynced: [Change] = []
     private var syncedCount = 0
 
@@ -231,14 +231,14 @@ struct SimulatedLogDisk {
         return syncedCount + unsynced.count
     }
 
-    /// The same for a log that takes the place of all that was there.
+    /// The same for a replacement of the whole log.
     mutating func replace(by stored: StoredLog) -> Int {
         log = stored
         unsynced.append(.replacement(stored))
         return syncedCount + unsynced.count
     }
 
-    /// So many changes are on the disk, if not more.
+    /// Makes at least that many changes durable.
     mutating func sync(_ count: Int) {
         while syncedCount < count, !unsynced.isEmpty {
             switch unsynced.removeFirst() {
@@ -277,7 +277,7 @@ final class SimulatedNode {
     var role = Role.member
     var clock: MachineClock
     var process: Process?
-    /// The machine itself is off: nobody even refuses a call.
+    /// The machine is off, so connection attempts are not even refused.
     var isPoweredOff = false
     var takesClients = true
 

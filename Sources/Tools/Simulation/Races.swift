@@ -1,12 +1,12 @@
-// Many clients miss one key at once, and one of them alone is told to make the value anew: `mg key v N60` creates the
-// item and answers `W` to its maker, `Z` to everybody else. Whoever serves the key next knows who has won, so that a second
-// one is named only where all replicas are lost.
+// Stampede protection: many clients miss one key at once, and exactly one wins the right to recompute the value. `mg
+// key v N60` creates the item, and returns `W` to the winner and `Z` to all others. The key's next primary knows of the
+// winner, so there can be a second one only if all replicas are lost.
 
-/// What the requesters for one key were told.
+/// The outcome of the requests for one key.
 struct Race {
     /// When the first winner asked.
     var wonSince: UInt64?
-    /// Whether somebody who asked was never answered, and may have won.
+    /// Whether a client got no reply, and so may have won.
     var isUnclear = false
 }
 
@@ -15,10 +15,10 @@ extension World {
     private static let raceMilliseconds: UInt64 = 40
     private static let racesAtOnce = 3
 
-    /// What a client says that races.
+    /// A racing client's next request.
     func nextRace(_ client: Client) -> (Command, String) {
         if Int.random(in: 0..<8, using: &client.random) == 0 {
-            // An item that is touched at every read: its replicas hear of that without the value.
+            // An item that is touched at every read: that is replicated without the value.
             let key = Int.random(in: 0..<options.load.registerKeys, using: &client.random)
             history.prolong(key, at: time)
             return (Command(kind: .metaGet(key), invoked: time, prolonged: key), "mg \(registers[key]) v T0\r\n")
@@ -28,7 +28,7 @@ extension World {
         return (Command(kind: .race(race), invoked: time), "mg w\(race) v N60\r\n")
     }
 
-    /// Judges the answer to one who raced.
+    /// Checks the reply to a racing client.
     func judge(race: Int, _ answer: Answer, _ command: Command) {
         guard case .meta(let flags, _) = answer else {
             races[race, default: Race()].isUnclear = true

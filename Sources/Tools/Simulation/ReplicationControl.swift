@@ -2,9 +2,9 @@ package import ClusterCore
 package import Raft
 package import SliceTable
 
-/// What a run checks, told apart by the words that a failure has.
+/// The invariants that a run checks. Each raw value is the text that identifies its failure messages.
 package enum Invariant: String, Sendable {
-    /// What was acknowledged is there, as long as enough replicas live.
+    /// Acknowledged writes survive as long as enough replicas do.
     case survival = "should have survived"
     case nothingLost = "LOST"
     case nothingStale = "STALE"
@@ -79,8 +79,8 @@ package struct NodeRules: Hashable, Sendable {
     }
 }
 
-/// A rule that is switched off, the invariant that must break then, and a scenario in which it does: a check that never
-/// fails is none.
+/// A disabled rule, the invariant that must then be violated, and a scenario that does it. This proves that the check
+/// can fail.
 package struct ReplicationControl: Sendable {
     package var name: String
     package var rules: NodeRules

@@ -1,4 +1,4 @@
-/// The applications' database, and the judge of the rows that they read from the cache.
+/// The applications' database, and the checker of the rows that they read from the cache.
 ///
 /// A row is only its version. A cached value names the refill that stored it. A read is stale if a delete or flush that
 /// followed a later commit was acknowledged before the read began. What is promised about a stale value depends on who
@@ -34,7 +34,7 @@ struct RowHistory {
         var storedBy = UInt64.max
     }
 
-    /// What the faults and settings of a run leave of the promises.
+    /// The guarantees that remain under the faults and settings of a run.
     struct Promises {
         /// Earlier misses are not protected.
         var since: UInt64
@@ -42,7 +42,7 @@ struct RowHistory {
         var windowNanoseconds: UInt64
         /// How long a stale value of a pool or a shared connection may be readable.
         var staleNanosecondsMax: UInt64
-        /// Until then the cluster time has stood still for a correction, and nothing has expired.
+        /// Until then the cluster time has paused for a correction, and nothing has expired.
         var timeHeldUntil: UInt64 = 0
         var holdOffNanoseconds: UInt64 = 0
         /// Earlier updates start no hold-off.

@@ -3,8 +3,8 @@ import ClusterCore
 // Random schedules.
 
 extension Scenario {
-    /// A schedule of faults drawn from the seed; with `links`, of losses and delays on connections among them. `isPlain`:
-    /// with the usual clients and nodes; else those are drawn too.
+    /// Draws a fault schedule from the seed. `links` adds losses and delays on connections. `isPlain` uses the default
+    /// clients and nodes, which are otherwise random too.
     package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
         guard !isPlain, var scenario = opening(seed: seed) else {
             return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...6).withPartialSaves(
@@ -44,10 +44,10 @@ extension Scenario {
             .run(time(Int.random(in: 0..<3, using: &random) == 0 ? range : range.clamped(to: 0...3500)))
         }
         let isSequential = Bool.random(using: &random)
-        /// One after the other, each fault ends before the next; else it may last into others.
+        /// In a sequential schedule each fault ends before the next. Otherwise faults may overlap.
         func mended() -> [Step] { isSequential || Bool.random(using: &random) ? [.heal] : [] }
-        /// A single fault, which may stop writes for so long only (P6). Where several meet, their times add up; where two
-        /// are all there are, or nobody has a replica, nobody takes over.
+        /// The bound on write stalls (P6) is checked for single faults only, because overlapping ones add up. With only
+        /// two nodes or without replicas there is no failover.
         let isTimed = isTimed && isSequential && nodes >= 3 && replicas > 0 && shape?.isSafe != false
         func timed(_ steps: [Step]) -> [Step] {
             isTimed && machineFaults.keepsTakeoverBound
@@ -117,7 +117,7 @@ extension Scenario {
         )
         shape?.apply(to: &scenario)
         machineFaults.apply(to: &scenario)
-        // By the seed alone, so that what is drawn for the others stays as it is.
+        // Decided by a hash of the seed, so that the other random draws do not change.
         if !isPlain, KeyHash.mix(seed).isMultiple(of: 6) {
             scenario.load.hasTenants = true
             for place in stride(from: scenario.steps.count, through: 0, by: -4) {

@@ -7,7 +7,7 @@ import PeerProtocol
 package struct Scenario: Sendable {
     package enum Step: Sendable {
         case run(UInt64)
-        /// All must be well within so many milliseconds.
+        /// The cluster must settle within so many milliseconds.
         case settle(UInt64)
         case start(Int)
         case addNode
@@ -23,27 +23,27 @@ package struct Scenario: Sendable {
         case heal
         case drain(Int)
         case undrain(Int)
-        /// The cluster forgets a node that is down, at the word of the operator to another; refused, it is a failure.
+        /// `henge forget` for a node that is down, sent to node `at`. A refusal fails the run.
         case forget(Int, at: Int)
-        /// An operator's word to a node that most of the voters will not return: it goes on without them.
+        /// `henge form`: the node continues without a quorum.
         case form(at: Int)
-        /// An operator's word to a node that who is down leaves the ring, although many went at once.
+        /// `henge brake release`: ends the rebalance pause.
         case resumeRebalancing(at: Int)
         case stop(Int)
-        /// Until the process has ended.
+        /// Waits until the process has ended.
         case awaitEnd(Int, UInt64)
         case flushAll
         /// Another tenant writes keys of the same names, and flushes what it has.
         case flushOther
         /// A flush that comes so many seconds later.
         case flushLater(UInt64)
-        /// Of datagrams, in thousandths.
+        /// Datagram loss, in thousandths.
         case loss(UInt64)
-        /// Of all packets, in thousandths.
+        /// Loss of all packets, in thousandths.
         case lossOfAll(UInt64)
         case slow
-        /// Datagrams and what connections carry come late by up to so many milliseconds, datagrams out of order and
-        /// one in ten twice.
+        /// Delays datagrams and TCP data by up to that many milliseconds. Datagrams are reordered, and one in ten is
+        /// duplicated.
         case late(UInt64)
         /// From here on, every error or miss is a failure (promise P4).
         case beginStrict
@@ -62,14 +62,14 @@ package struct Scenario: Sendable {
         case checkVisits
         /// Kills all gateways and starts them again.
         case restartGateways
-        /// For so many milliseconds, which pass.
+        /// Pauses the gateways, and runs for that many milliseconds.
         case pauseGateways(UInt64)
         /// An orderly stop or a hot restart of all gateways begins; `settle` waits for their next processes.
         case stopGateways
         case hotRestartGateways
         /// The seeds of every later start of a gateway. It gets no clients unless one of them is a member.
         case setGatewaySeeds([Int])
-        /// No topology reaches a gateway for so many milliseconds, which pass.
+        /// Runs for that many milliseconds, in which no topology reaches a gateway.
         case delayFeeds(UInt64)
         /// So many new machines form a second cluster.
         case addCluster(Int)
@@ -177,7 +177,7 @@ package struct Scenario: Sendable {
         case sicken(Int, Sickness)
         /// Within so many milliseconds exactly these nodes are quarantined, and another leads the log.
         case awaitQuarantine(UInt64, [Int])
-        /// For so many milliseconds, which pass, no request at a healthy host takes longer than the limit.
+        /// Runs for that many milliseconds. No request at a healthy host may take longer than the limit.
         case expectLatency(UInt64, limit: UInt64)
     }
 
@@ -199,7 +199,7 @@ package struct Scenario: Sendable {
     package var zones = 0
     package var gateways = 0
     package var clients = 8
-    /// Clients that ask for keys which nobody has made yet.
+    /// Clients that request keys that do not exist yet; see `Race`.
     package var racers = 0
     package var load = Load()
     package var steps: [Step]
@@ -227,7 +227,7 @@ package struct Scenario: Sendable {
     }
 }
 
-/// What came of a run.
+/// The result of a run.
 package struct Outcome: Sendable {
     package var failures: [String]
     package var trace: UInt64
@@ -248,7 +248,7 @@ package struct Outcome: Sendable {
 }
 
 extension Scenario {
-    /// Runs the scenario with that seed; no node keeps the rules in `without`.
+    /// Runs the scenario with that seed. All nodes follow `rules`.
     package func run(
         seed: UInt64,
         rules: NodeRules = NodeRules(),
@@ -290,7 +290,7 @@ extension Scenario {
             if !step.keepsCalm { world.monitor.isDisturbed = true }
             perform(step, world, &strictErrors)
         }
-        // Whatever was broken is mended; then all must be well, and every request answered.
+        // Heal all faults. The cluster must then settle and answer every request.
         world.heal()
         world.removeClones()
         for node in world.members {
@@ -350,7 +350,7 @@ extension Scenario {
         case .cut(let from, let to): world.cut(from: from, to: to)
         case .reset(let left, let right):
             world.resetConnections(left, right)
-            // Until both ends have heard of it: before that, all would seem to be well.
+            // Wait until both ends have noticed, or the cluster would still look settled.
             world.run(milliseconds: 5)
         case .heal: world.heal()
         case .drain(let index): world.order(.drain, index)
@@ -359,7 +359,7 @@ extension Scenario {
             let outcome = world.forget(index, at: asked)
             if outcome != .accepted { world.fail("\(world.nodes[index].name) is not forgotten: \(outcome)") }
         case .form(let asked):
-            // Who hears a quorum needs no such word.
+            // A node that reaches a quorum needs no force bootstrap.
             if let process = world.nodes[asked].process, process.control.snapshot(now: world.now(process)).hasLease {
                 return
             }
@@ -546,7 +546,7 @@ extension Scenario {
             replicas: 2,
             [.crash(2), .crash(4), .run(5000), .settle(60_000), .run(3000)]
         ),
-        // Without the word, what the two had is copied elsewhere half a minute later.
+        // Without the operator's request, the two nodes' slices are re-replicated half a minute later.
         Scenario(
             "two lost at once and the brake released",
             replicas: 2,
@@ -612,7 +612,7 @@ extension Scenario {
             "forget",
             [.crash(3), .run(8000), .forget(3, at: 0), .settle(60_000), .start(3), .settle(60_000), .run(2000)]
         ),
-        // The last one needs the operator's word that nobody else comes.
+        // The last node needs a force bootstrap.
         Scenario(
             "forget two of three",
             nodes: 3,
@@ -632,7 +632,7 @@ extension Scenario {
         Scenario("minority split off", [.partition([3, 4], [0, 1, 2]), .run(15_000), .heal, .settle(60_000)]),
         Scenario("one-way cut", [.cut(from: 1, to: 2), .run(10_000), .heal, .settle(60_000)]),
         Scenario("reset", [.reset(1, 2), .run(2000), .reset(0, 4), .run(500), .settle(60_000)]),
-        // Leases end everywhere, and the log moves on while many do not hear of it.
+        // All leases expire, and the log advances while many nodes miss its entries.
         Scenario(
             "loss of a fifth and a restart",
             [
@@ -645,7 +645,7 @@ extension Scenario {
             nodes: 4,
             [.late(30), .run(3000), .crash(2), .run(4000), .start(2), .run(8000), .heal, .settle(40_000), .run(2000)]
         ),
-        // Those who are left cannot tell what the others had recorded.
+        // The remaining nodes cannot know what the others had committed.
         Scenario(
             "two of three restart at once",
             nodes: 3,
@@ -658,7 +658,7 @@ extension Scenario {
                 .settle(60_000), .run(2000),
             ]
         ),
-        // One of all who miss a key makes it, whatever happens to the answer that names it.
+        // Exactly one of the clients that miss a key wins, whatever happens to the winner's reply.
         Scenario(
             "one winner a key",
             nodes: 3,

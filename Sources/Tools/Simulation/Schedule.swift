@@ -2,7 +2,7 @@ import CacheNode
 import CacheStore
 import ClusterCore
 
-/// A scenario with the seed of its load, as one line of text that can be kept, read and told again.
+/// A scenario with the seed of its load, as one line of text that can be stored, read and replayed.
 ///
 ///     nodes=3 replicas=1 seed=17; crash n2; run 3000; start n2; settle 60000
 ///
@@ -49,7 +49,7 @@ package struct Schedule: Sendable {
         }
     }
 
-    /// The line that gives this scenario again.
+    /// The text that reproduces this scenario.
     package var text: String {
         var options = ["nodes=\(scenario.nodes)", "replicas=\(scenario.replicas)"]
         if scenario.hasWitness { options.append("witness=true") }
@@ -96,7 +96,7 @@ package struct Schedule: Sendable {
         return ([options.joined(separator: " ")] + scenario.steps.map(\.text)).joined(separator: "; ")
     }
 
-    /// The same scenario with these steps alone; nil where one of them speaks of a node that is not there then.
+    /// The same scenario with only these steps; nil if one of them refers to a node that would not exist yet.
     package func keeping(_ steps: [Int]) -> Schedule? {
         var shorter = self
         shorter.scenario.steps = steps.map { scenario.steps[$0] }
@@ -208,7 +208,7 @@ package struct Schedule: Sendable {
         }
     }
 
-    /// Every step speaks of nodes that are there by then.
+    /// Checks that every step refers only to nodes that exist by then.
     private func checkNodes() throws(ScheduleError) {
         var count = scenario.nodes
         for step in scenario.steps {
@@ -220,7 +220,7 @@ package struct Schedule: Sendable {
     }
 }
 
-/// Why a text is no schedule.
+/// Why a text is not a valid schedule.
 package struct ScheduleError: Error, CustomStringConvertible {
     package let description: String
 

@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// What a seed draws beside the faults: the load, how the cluster came about, and what a side without a majority does.
+/// What a seed determines besides the faults: the load, how the cluster forms, and the partition policy.
 struct Shape {
     private enum Origin {
         /// All members form the cluster together.
@@ -27,7 +27,7 @@ struct Shape {
             origin = .formed
         case 1: origin = .grown(from: 1, Self.joins(nodes - 1, splitFrom: nil, using: &random))
         case 2:
-            // Those who are there keep their majority, whatever has become of the joiners.
+            // The existing members keep their majority, whatever happens to the joiners.
             let first = max(2, nodes - 2)
             origin = .grown(from: first, Self.joins(nodes - first, splitFrom: first, using: &random))
         default: origin = .formed

@@ -252,7 +252,7 @@ extension Scenario.Step {
         }
     }
 
-    /// The nodes that the step speaks of.
+    /// The nodes that the step refers to.
     var nodes: [Int] {
         switch self {
         case .start(let node), .crash(let node), .powerLoss(let node), .pause(let node), .resume(let node),

@@ -123,7 +123,7 @@ extension World {
         for process in paused { resume(process) }
     }
 
-    /// For so long, which passes, no topology reaches a gateway. Everything else does.
+    /// Runs for that long while no topology reaches a gateway. Other traffic is not affected.
     func delayFeeds(milliseconds: UInt64) {
         log("topologies are late for \(milliseconds) ms")
         network.feedsResumeAt = time + milliseconds * 1_000_000
@@ -139,7 +139,7 @@ extension World {
 
     // MARK: - The gateway's end
 
-    /// Carries out what the follower wants done.
+    /// Carries out the follower's effects.
     func advance(_ gateway: SimulatedGateway, _ process: Process) {
         let (thread, now) = (process.threads[0], process.node.instant(at: time))
         if gateway.follower.topology.isCutOff { gateway.cutOffUntil = time }

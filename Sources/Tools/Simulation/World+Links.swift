@@ -4,7 +4,7 @@ import ClusterCore
 import PeerProtocol
 import SimulationSupport
 
-// TCP between nodes as the shell keeps it: each thread has a connection with every member.
+// Models the runtime's TCP links between nodes: each thread has a connection with every member.
 
 extension World {
     static let clusterName = "simulated"
@@ -48,14 +48,14 @@ extension World {
         }
     }
 
-    /// A call reaches its machine: the kernel takes it, refuses it, or is not there.
+    /// A connection attempt reaches its machine, which accepts it, refuses it, or is off.
     func arrive(_ connection: Connection, _ kind: Event.Kind) {
         guard connection.atOpener.isOpen else { return }
         let source = connection.opener.node.index
         if isBlocked(connection, source, connection.target) || isBlocked(connection, connection.target, source)
             || nodes[connection.target].isPoweredOff
         {
-            // The kernel calls again and again.
+            // The kernel retransmits the SYN.
             schedule(kind, after: 250_000_000)
             return
         }
@@ -151,7 +151,7 @@ extension World {
         }
     }
 
-    /// Whether a worker's frames wait for its next turn. Here a turn has one event: now and then it is taken for a busy one.
+    /// Whether a worker's frames are corked. A simulated iteration has one event, so one in eight is treated as busy.
     private func cork(_ process: Process, _ thread: SimulatedThread, isUrgent: Bool) -> Bool {
         let bytes = thread.dirty.reduce(0) {
             $0 + (isOpener($1, process, thread) ? $1.atOpener.output.count : $1.atAcceptor.output.count)
@@ -205,7 +205,7 @@ extension World {
         }
     }
 
-    /// Nothing is acknowledged: some time later this end gives the connection up.
+    /// Schedules this end's timeout, because its data is not acknowledged.
     private func startPatience(_ connection: Connection, atOpener: Bool) {
         let isSet = atOpener ? connection.atOpener.willGiveUp : connection.atAcceptor.willGiveUp
         guard !isSet else { return }
@@ -249,7 +249,7 @@ extension World {
             return
         }
         guard let process, process.isAlive else {
-            // A reset comes back, unless nobody is there to send it.
+            // The peer responds with a reset, unless its machine is off.
             if nodes[toOpener ? connection.opener.node.index : connection.target].isPoweredOff { return }
             schedule(.closed(connection, toOpener: !toOpener), after: network.delay(using: &random))
             return
@@ -406,7 +406,7 @@ extension World {
         if let connection = thread.links[number] { close(connection, by: process, thread) }
     }
 
-    /// One end closes; the other hears of it unless the network is broken.
+    /// One end closes; the other is notified unless the network is broken.
     func close(_ connection: Connection, by process: Process, _ thread: SimulatedThread) {
         let isOpener = isOpener(connection, process, thread)
         if isOpener {
@@ -469,7 +469,7 @@ extension World {
         finishTurn(process, thread)
     }
 
-    /// The network works again: what was held arrives, after a retransmission's while.
+    /// The network has healed: held data arrives after a retransmission delay.
     func release() {
         connections.removeAll { !$0.atOpener.isOpen && !$0.atAcceptor.isOpen }
         for connection in connections {

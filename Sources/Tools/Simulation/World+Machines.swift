@@ -7,7 +7,7 @@ package import PeerProtocol
 import Raft
 import SimulationSupport
 
-// What befalls machines: start, crash, pause, orderly ends, and what befalls the network between them.
+// Starts, crashes, pauses and orderly stops of machines, and faults of the network between them.
 
 extension World {
     static let shardsPerNode = 4
@@ -154,7 +154,7 @@ extension World {
         }
     }
 
-    /// The process is gone at once. With the power off, nobody tells its peers.
+    /// Kills the process at once. After a power loss, its peers see no connection close.
     package func crash(_ index: Int, isPowerLoss: Bool = false) {
         if dropHandoff(nodes[index]) {
             monitor.stopped.remove(index)
@@ -164,7 +164,7 @@ extension World {
         log("\(nodes[index].name) \(isPowerLoss ? "loses its power" : "crashes")")
         nodes[index].isPoweredOff = isPowerLoss
         hurt(index)
-        // Where both sides of a split go on, each has replicas of its own.
+        // Where both sides of a split keep serving, each has replicas of its own.
         if !isSafe, network.isSplit { monitor.isLossAllowed = true }
         monitor.crashed.insert(index)
         if isPowerLoss {
@@ -189,15 +189,15 @@ extension World {
         hurt(index)
     }
 
-    /// From now on what a node has may be lost or doubted. One that was stopped before, and is back, no longer counts as
-    /// one that left everything to others.
+    /// Marks a node as impaired: its data may be lost or out of sync. A node that was stopped and is running again no
+    /// longer counts as having handed off its slices.
     func hurt(_ index: Int) {
         monitor.impaired.insert(index)
         monitor.doubted.remove(index)
         if isAlive(index) { monitor.stopped.remove(index) }
     }
 
-    /// From now on what a node has may prove nothing, but is there. Where each side serves, they merge, which loses some.
+    /// Marks a node's data as intact but possibly out of sync. If both sides may serve, their merge can lose some.
     private func doubt(_ index: Int) {
         guard isSafe else { return hurt(index) }
         if monitor.impaired.insert(index).inserted { monitor.doubted.insert(index) }
@@ -255,7 +255,7 @@ extension World {
         }
         let backlog = process.backlog
         process.backlog = []
-        // What waits comes in its order, within the next moments; threads run side by side.
+        // Queued events are delivered in order, shortly after; the threads run concurrently.
         for kind in backlog {
             if case .wake = kind { continue }
             queue.schedule(kind, at: time + 1000)
@@ -275,7 +275,7 @@ extension World {
                 network.block(b, a)
             }
         }
-        // Where both sides go on, one of them will come to the other with nothing.
+        // If both sides keep serving, one of them will discard its data when it rejoins.
         for index in !isSafe ? left + right : left.count < right.count ? left : right { hurt(index) }
     }
 
@@ -283,21 +283,21 @@ extension World {
     package func cut(from: Int, to: Int) {
         log("nothing goes from \(nodes[from].name) to \(nodes[to].name)")
         network.block(from, to)
-        // Where nobody else is there, none can tell that both live: a split.
+        // Without a third node to see that both are alive, this is a partition.
         let isSplit = !runningMembers.contains { $0.node.index != from && $0.node.index != to }
         for index in [from, to] { if isSplit { hurt(index) } else { doubt(index) } }
     }
 
-    /// Of all packets, on datagrams and connections, so many thousandths are lost from now on.
+    /// From now on, that many thousandths of all UDP and TCP packets are lost.
     package func loseOfAll(_ thousandths: UInt64) {
         log("of all packets \(thousandths) in a thousand are lost")
         network.lossThousandths = thousandths
         network.linkLossThousandths = thousandths
-        // Replicas are late and left out everywhere, one after the other.
+        // Any node's replicas may be late and get removed from the in-sync set.
         for node in members { hurt(node.index) }
     }
 
-    /// Whatever is sent comes up to so many milliseconds late; datagrams out of order, and one in ten twice.
+    /// Delays all traffic by up to that many milliseconds. Datagrams are reordered, and one in ten is duplicated.
     package func delayAll(_ milliseconds: UInt64) {
         log("the network delays by up to \(milliseconds) ms")
         network.delayMicroseconds = 1000...(milliseconds * 1000)
@@ -319,14 +319,14 @@ extension World {
     /// Resets every connection between two machines.
     package func resetConnections(_ left: Int, _ right: Int) {
         log("connections between \(nodes[left].name) and \(nodes[right].name) are reset")
-        // What each has of the other proves nothing until it has resynced.
+        // Their replicas of each other's slices are out of sync until they have resynced.
         doubt(left)
         doubt(right)
         for connection in connections {
             let opener = connection.opener.node.index
             guard (opener == left && connection.target == right) || (opener == right && connection.target == left)
             else { continue }
-            // Both ends hear of it on their own.
+            // Each end notices independently.
             if connection.atOpener.isOpen { schedule(.closed(connection, toOpener: true), after: 1000) }
             if connection.atAcceptor.isOpen {
                 schedule(.closed(connection, toOpener: false), after: network.delay(using: &random))
@@ -334,7 +334,7 @@ extension World {
         }
     }
 
-    /// An operator's word to a node.
+    /// Sends an operator's request to a node.
     package func order(_ order: NodeOrder, _ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
         let thread = process.threads[0]
@@ -347,7 +347,7 @@ extension World {
         finishTurn(process, thread)
     }
 
-    /// An operator's word to one node that another will not return.
+    /// `henge forget`.
     @discardableResult
     package func forget(_ index: Int, at asked: Int) -> OrderOutcome {
         guard let process = nodes[asked].process, process.isAlive else { return .refused(.nodeStopped) }
@@ -359,7 +359,7 @@ extension World {
         return outcome
     }
 
-    /// An operator's word to one node that most of the voters will not return.
+    /// `henge form`.
     package func form(at asked: Int) -> OrderOutcome {
         guard let process = nodes[asked].process, process.isAlive else { return .refused(.nodeStopped) }
         let outcome = tell(process) { $0.form(&$1) }
@@ -368,8 +368,7 @@ extension World {
         return outcome
     }
 
-    /// An operator's word to one node that who is down leaves the ring; who was told, nil where no rebalance pause was
-    /// on there.
+    /// `henge brake release`. Returns the notified members; nil if the node is down or had no rebalance pause.
     @discardableResult
     package func resumeRebalancing(at asked: Int) -> RebalanceResumption? {
         guard let process = nodes[asked].process, process.isAlive else { return nil }

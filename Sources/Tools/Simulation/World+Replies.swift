@@ -4,7 +4,7 @@ extension World {
     func judge(_ command: Command, _ answer: Answer, _ client: Client) {
         monitor.answers += 1
         watchSplit()
-        // Whom a fault has hurt promises nobody a time.
+        // Latency bounds do not apply at impaired nodes.
         let hurt = monitor.impaired.subtracting(monitor.doubted)
         if command.isWrite, !hurt.contains(client.process?.node.index ?? -1), !hasDiskTrouble(since: command.invoked) {
             monitor.longestWriteMilliseconds = max(

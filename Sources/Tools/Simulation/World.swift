@@ -5,7 +5,7 @@
 // that fail on command. Nothing here reads a clock or draws randomness but from the seed, so a run repeats exactly:
 // `trace` is a hash over all that happened, and must be equal for equal seeds.
 //
-// The way of testing is FoundationDB's (Zhou et al., 2021); the judge is `History`, which knows what clients saw.
+// The way of testing is FoundationDB's (Zhou et al., 2021); the checker is `History`, which knows what clients saw.
 
 import CacheNode
 import CacheStore
@@ -36,19 +36,19 @@ package struct WorldOptions: Sendable {
     package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
-    /// The machines are dealt out to so many zones; 0: they have none.
+    /// The number of zones that the machines are spread over; 0: they have none.
     package var zones = 0
     /// If there are any, every other client uses one.
     package var gateways = 0
     package var load = Load()
     package var clients = 8
-    /// Clients that ask for keys which nobody has made yet.
+    /// Clients that request keys that do not exist yet; see `Race`.
     package var racers = 0
     package var skewMilliseconds: Int64 = 5000
     package var rereplicationDelayMilliseconds: UInt64 = 5000
-    /// Rules that no node keeps.
+    /// The rules that all nodes follow.
     package var rules = NodeRules()
-    /// Called with a line for each event that a reader of the run wants to see.
+    /// Whether the run logs its events.
     package var isLogging = false
     /// So many received frames of each kind are kept, the first ones.
     package var samplesPerKind: UInt64 = 0
@@ -102,7 +102,7 @@ package final class World {
     var losses = Losses()
     var removals = LateRemovals()
     var monitor = Monitor()
-    /// All nodes order the same rings.
+    /// A cache, because all nodes compute the same rings.
     private var rings: [RingOrder: RingOrder.Result] = [:]
 
     package init(_ options: WorldOptions) {
@@ -125,7 +125,7 @@ package final class World {
         schedule(.check, after: 20_000_000)
     }
 
-    /// Processes, their connections and their clients know each other, and would keep each other.
+    /// Breaks the reference cycles between processes, connections and clients.
     deinit {
         for node in nodes + gatewayMachines { (node.process, node.handoff) = (nil, nil) }
         for process in processes {
@@ -182,7 +182,7 @@ package final class World {
         time = end
     }
 
-    /// Runs until `condition`, which is looked at every 50 ms; false where the time is over before.
+    /// Runs until `condition` holds, checking every 50 ms. Returns false on a timeout.
     func run(atMostMilliseconds limit: UInt64, until condition: () -> Bool) -> Bool {
         let end = time + limit * 1_000_000
         while !condition() {
@@ -218,7 +218,7 @@ package final class World {
         case .closed(let connection, let toOpener): hearClose(connection, toOpener, kind)
         case .gaveUp(let connection, let atOpener): giveUp(connection, atOpener, kind)
         case .wake(let process, let thread):
-            // A wake that was moved forward is void.
+            // Ignore a wake-up that has been rescheduled.
             guard process.threads[thread].wakeAt == time, isRunning(process, kind) else { return }
             note(3, UInt64(process.number), UInt64(thread))
             wake(process, process.threads[thread])
@@ -272,7 +272,7 @@ package final class World {
         }
     }
 
-    /// Whether the process takes events now. One that is paused gets them when it goes on.
+    /// Whether the process takes events now. One that is paused gets them when it resumes.
     private func isRunning(_ process: Process, _ kind: Event.Kind) -> Bool {
         guard process.isAlive else { return false }
         guard process.isPaused else { return true }
@@ -288,10 +288,10 @@ package final class World {
         return body(&process.control, &thread.call)
     }
 
-    /// What the control thread takes for the present: it reads its clock for every call.
+    /// The control thread's current time. It reads its clock for every call.
     func now(_ process: Process) -> Now { process.clockSetting.now(at: process.node.instant(at: time)) }
 
-    /// What a worker takes for the present: it reads its clock once a turn.
+    /// A worker's current time. It reads its clock once per iteration.
     func context(_ process: Process) -> Context { context(process, at: turnBegin(process)) }
 
     func context(_ process: Process, at begin: UInt64) -> Context {
@@ -312,7 +312,7 @@ package final class World {
         return try body(&process.workers[thread.index - 1].plane, &thread.turn)
     }
 
-    /// Whether what workers have answered in their present turn must not leave.
+    /// Whether the replies of the workers' current iteration may be stale, and so must not be sent.
     func areAnswersOutdated(_ process: Process) -> Bool {
         LinkRules.areAnswersOutdated(
             turnBegan: context(process).now.instant,
@@ -323,7 +323,7 @@ package final class World {
         )
     }
 
-    /// When the present turn of a node's workers began. One that takes long takes what comes meanwhile.
+    /// When the workers' current iteration began. A long iteration includes the events that arrive during it.
     private func turnBegin(_ process: Process) -> UInt64 {
         let longest = options.load.turnMillisecondsMax
         if time >= process.workersTurn.upperBound {
@@ -415,7 +415,7 @@ package final class World {
         queue.schedule(.post(process, thread: thread, message), at: at)
     }
 
-    /// Carries out what a turn wants done, and sets the next wake.
+    /// Carries out an iteration's effects, and schedules the next wake-up.
     func finishTurn(_ process: Process, _ thread: SimulatedThread) {
         if let gateway = process.gateway {
             if thread.index == 0 {
@@ -466,7 +466,7 @@ package final class World {
         }
         next = min(next, process.node.time(of: thread.rules.nextDeadline), thread.patientUntil, thread.corkedUntil)
         guard next != .max else { return }
-        // An event loop cannot turn in no time, and not before its last turn is over.
+        // An iteration takes some time, and cannot start before the previous one has ended.
         next = max(next, time + 1000, thread.role == .worker ? process.workersTurn.upperBound : 0)
         if let wakeAt = thread.wakeAt, wakeAt <= next { return }
         thread.wakeAt = next
@@ -600,7 +600,7 @@ package final class World {
             log("\(process.node.name) \(describe(event))")
             observe(event, process)
         case .question(let id, let target, let peer):
-            // Nobody is behind it but this.
+            // The simulation has no admin server, so this is a stub response.
             let answer = PeerAnswer(status: 200, body: Array("\(process.node.name) \(target)".utf8))
             tell(process) { $0.answer(id, answer, to: peer, &$1) }
         case .storeKeys, .useKeys: preconditionFailure("simulated nodes have no cluster keys")

@@ -7,7 +7,7 @@ public import HeapModule
 
 /// Events in the order of their time, and of their scheduling where that is equal.
 public struct EventQueue<Time: Comparable, Kind> {
-    /// What the heap moves about. The events themselves stay where they are: to move one counts all its references.
+    /// A heap element. Events are stored separately, because moving one would retain and release all its references.
     @usableFromInline
     struct Entry: Comparable {
         @usableFromInline let time: Time

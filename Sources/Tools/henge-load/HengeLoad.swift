@@ -1,8 +1,8 @@
 import ArgumentParser
 import LoadGenerator
 
-/// The load generator. Ends with 0 if every reply was right, 1 if something was wrong, 3 if a server does not speak what
-/// was asked for, 64 for arguments that it does not know.
+/// The load generator. Exit codes: 0 if every reply was correct, 1 after an error, 3 if a server does not support the
+/// protocol, 64 for invalid arguments.
 @main
 struct HengeLoad: ParsableCommand {
     static let configuration = CommandConfiguration(

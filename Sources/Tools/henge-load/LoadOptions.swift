@@ -50,7 +50,7 @@ struct LoadOptions: ParsableArguments {
     @Flag(help: "Print one JSON object instead of text.")
     var json = false
 
-    /// The plan so far; a phase changes what is its own.
+    /// The base plan, which each phase adjusts.
     func plan() throws -> LoadPlan {
         guard let sizes = ValueSizes(valueSize) else {
             throw ValidationError("--value-size \(valueSize) is not a valid size or distribution")
@@ -80,7 +80,7 @@ struct LoadOptions: ParsableArguments {
         return plan
     }
 
-    /// Ends with 3 where a server does not speak the plan's protocol.
+    /// Exits with code 3 if a server does not speak the plan's protocol.
     func requireWire(_ plan: LoadPlan) throws {
         for server in plan.servers where try !WireProbe.speaks(plan.wire, server) {
             report("\(server) does not speak \(plan.wire.rawValue)")
@@ -97,14 +97,14 @@ struct LoadOptions: ParsableArguments {
     }
 }
 
-/// Says something on the standard error.
+/// Writes a message to standard error.
 func report(_ text: String) {
     let line = Array("henge-load: \(text)\n".utf8)
-    // Where not even that can be written there is nobody to tell.
+    // A failure of this write cannot be reported anywhere.
     _ = write(STDERR_FILENO, line, line.count)
 }
 
-/// How a choice of keys is given.
+/// The options for the key distribution.
 struct ChoiceOptions: ParsableArguments {
     @Option(help: "Choose keys from a Zipf distribution with this exponent instead of uniformly.")
     var zipf: Double?
@@ -116,7 +116,7 @@ struct ChoiceOptions: ParsableArguments {
     }
 }
 
-/// Seconds as they are given, in nanoseconds.
+/// Converts an argument in seconds to nanoseconds.
 func nanoseconds(_ seconds: Double, _ name: String) throws -> UInt64 {
     guard seconds >= 0, seconds <= 1e6 else {
         throw ValidationError("\(name) must be from 0 to 1000000 seconds, not \(seconds)")

@@ -58,7 +58,7 @@ struct Replay: ParsableCommand {
         plan.keys = .trace(workload.trace)
         plan.sizes = workload.sizes
         plan.isLookAside = true
-        // A recorded sequence is cut here, a drawn one has that length.
+        // This truncates a recorded sequence; a generated one already has this length.
         plan.commandsMax = requests.map { UInt64($0) }
         options.show(try LoadRun(for: [plan]).run(plan, watching: options.processes))
     }

@@ -113,7 +113,7 @@ private struct FrameFuzzer {
 
     func draw(using random: inout Xoshiro256) -> [UInt8] {
         var bytes = mutator.next(using: &random)
-        // With the right length in front, more of it is a frame.
+        // With a correct length prefix, more mutations parse as frames.
         if bytes.count > Frame.headerBytes, Int.random(in: 0..<4, using: &random) > 0 {
             withUnsafeBytes(of: UInt32(bytes.count - 4).littleEndian) { bytes.replaceSubrange(0..<4, with: $0) }
         }
@@ -130,13 +130,13 @@ private struct FrameFuzzer {
                 try decode(kind, body)
                 decoded += 1
             } catch {
-                // A connection ends here.
+                // A real node would close the connection here.
                 return
             }
         }
     }
 
-    /// As those do that receive it.
+    /// Decodes a frame as its real receiver does.
     private func decode(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         switch kind {
         case .hello: _ = try Hello(body)

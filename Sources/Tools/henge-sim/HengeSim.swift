@@ -3,7 +3,7 @@ import ClusterCore
 import Glibc
 import Simulation
 
-/// Runs simulated clusters. Ends with 0 if nothing failed, with 1 if something did.
+/// Runs simulated clusters. Exits with 0 if nothing failed, with 1 if something did.
 @main
 struct HengeSim: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -50,7 +50,7 @@ struct CourseOptions: ParsableArguments {
     var range: ClosedRange<UInt64>? { seed.map { $0...$0 } ?? seeds?.range }
 }
 
-/// Whole nodes with clients, faults and a judge.
+/// Whole nodes with clients, faults and a checker.
 struct Cluster: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Simulates complete nodes with clients and injected faults.",
@@ -183,7 +183,7 @@ struct Cluster: ParsableCommand {
                 + " trace \(String(outcome.trace, radix: 16)), took \(took)"
         )
         for failure in outcome.failures { print("     \(failure)") }
-        // Who reads through a pipe sees each run as it ends.
+        // Flush, so that each result appears at once even in a pipe.
         fflush(nil)
         return isGood
     }

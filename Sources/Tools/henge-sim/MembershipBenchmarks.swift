@@ -5,7 +5,7 @@ import MembershipSimulation
 extension GossipBenchmarks.Benchmark: ExpressibleByArgument {}
 extension GossipRules: ExpressibleByArgument {}
 
-/// What members need to agree, in virtual time.
+/// Measures the time and traffic that membership needs to converge, in virtual time.
 struct MembershipBenchmarks: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-figures",

@@ -24,11 +24,11 @@ struct MembershipCampaign: ParsableCommand {
         abstract: "Simulates gossip under random faults and checks that membership converges."
     )
 
-    /// As the seeds go on, so do the sizes.
+    /// Successive seeds cycle through these cluster sizes.
     private static let sizes = [1, 2, 3, 5, 9, 16, 33, 64]
-    /// A range of so many seeds, with the sizes in turn and all faults, has to reach whatever there is to reach.
+    /// This many seeds, with all sizes and faults, must reach every common coverage goal.
     private static let seedsThatReachAll = 200
-    /// What one in some hundred reaches.
+    /// The same for goals that only one seed in several hundred reaches.
     private static let seedsThatReachRare = 1000
 
     @OptionGroup var course: CourseOptions
@@ -107,13 +107,13 @@ struct MembershipCampaign: ParsableCommand {
         if failed > 0 || isShort { throw ExitCode.failure }
     }
 
-    /// In how many seeds each was there; returns those that never were.
+    /// Prints how many seeds reached each item, and returns those that none reached.
     private func report(_ title: String, _ counts: [(name: String, count: Int)]) -> [String] {
         print("\(title), in so many seeds: " + counts.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
         return counts.filter { $0.count == 0 }.map(\.name)
     }
 
-    /// Prints the shortest list of faults that was found to break the invariant, and how to see it.
+    /// Prints the shortest list of faults that was found to break the invariant, and how to reproduce it.
     private func shrink(_ seed: UInt64, _ count: Int, _ invariant: GossipCampaign.Invariant) {
         let command = "henge-sim membership --seed \(seed) --nodes \(count) --steps \(steps)"
         if invariant == .anotherCourse {

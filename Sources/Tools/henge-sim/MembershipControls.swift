@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import MembershipSimulation
 
-/// Whether the checks see what goes wrong without a rule.
+/// Verifies that the checks fail when a membership rule is disabled.
 struct MembershipControls: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "membership-controls",

@@ -3,7 +3,7 @@ import Glibc
 import MembershipSimulation
 import Simulation
 
-/// Whether the checks see what goes wrong without a rule of replication.
+/// Verifies that the checks fail when a replication rule is disabled.
 struct ReplicationControls: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replication-controls",
@@ -42,7 +42,7 @@ struct ReplicationControls: ParsableCommand {
         for control in controls {
             let isCaught = try search ? find(control) : check(control)
             if !isCaught { failed += 1 }
-            // Who reads through a pipe sees each rule as it is done.
+            // Flush, so that each result appears at once even in a pipe.
             fflush(nil)
         }
         print("\(controls.count - failed) passed, \(failed) failed")
@@ -56,8 +56,8 @@ struct ReplicationControls: ParsableCommand {
         print("\(isGood ? "ok  " : "FAIL") \(padded(control.name, 26)) \(padded("\(control.invariant)", 16)) \(text)")
     }
 
-    /// Runs the recorded schedule with one load after the other, until one breaks the invariant without the rule; with the
-    /// rule nothing may break. Which load it is changes with whatever changes a time.
+    /// Runs the recorded schedule with successive loads until one violates the invariant without the rule. With the
+    /// rule, nothing may fail. Any change in timing can change which load that is.
     private func check(_ control: ReplicationControl) throws -> Bool {
         let schedule = try Schedule(self.schedule ?? control.scheduleText)
         var otherFailure: String?

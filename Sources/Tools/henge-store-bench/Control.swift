@@ -2,15 +2,15 @@ import ClusterCore
 import Glibc
 import Reactor
 
-/// Loops of threads that share nothing that is written: how much more two processors of this machine do than one. Where
-/// that is below two, because they are halves of a core or others use them, no store does better.
+/// A baseline of threads that share no written memory: this machine's speedup with two CPUs over one. If it is below
+/// two, because they are hyperthreads or busy with other work, no store can do better.
 ///
 /// `@unchecked Sendable`: the memory is written in `init` alone.
 final class Control: @unchecked Sendable {
     enum Kind: String, CaseIterable {
-        /// Multiplications, each after the one before.
+        /// A chain of dependent multiplications.
         case arithmetic
-        /// Reads at random places, each after the one before.
+        /// A chain of dependent reads at random addresses.
         case memory
     }
 
@@ -43,7 +43,7 @@ final class Control: @unchecked Sendable {
         precondition(sum != seed &+ 0x5bd1_e995, "the loop must not be left out")
     }
 
-    /// Operations a second of so many threads together.
+    /// The total operations per second of that many threads.
     func perSecond(_ kind: Kind, threads: Int, operations: Int) throws(SystemError) -> Double {
         let start = SystemClock.monotonic()
         var handles: [ThreadHandle] = []

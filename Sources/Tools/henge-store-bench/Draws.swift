@@ -2,7 +2,7 @@ import ClusterCore
 
 // Small copies of what the load generator has, since what is called per operation must share a module to inline.
 
-/// Seeded chance: wyrand (Wang Yi).
+/// A seeded random number generator: wyrand (Wang Yi).
 struct Draws {
     private var state: UInt64
 
@@ -22,7 +22,7 @@ struct Draws {
     }
 }
 
-/// Places for keys of 20 bytes: `k`, and a number in 19 digits.
+/// Slots for keys of 20 bytes: `k`, and a number in 19 digits.
 struct KeyRoom {
     static let bytes = 20
 
@@ -40,7 +40,7 @@ struct KeyRoom {
         base.deallocate()
     }
 
-    /// Writes the key of a number below a hundred million into a place.
+    /// Writes the key of a number below a hundred million into a slot.
     @inline(__always)
     func write(_ number: UInt64, at index: Int) -> UnsafeRawBufferPointer {
         let start = base + index &* Self.bytes
@@ -55,7 +55,7 @@ struct KeyRoom {
         return self[index]
     }
 
-    /// The key in a place.
+    /// The key in a slot.
     @inline(__always)
     subscript(index: Int) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: base + index &* Self.bytes, count: Self.bytes)

@@ -12,13 +12,13 @@ final class ManyShards: @unchecked Sendable {
     private let count: Int
     private let locks: LockArray
     private let memory: UnsafeMutableRawPointer
-    /// A stamp for each shard, a cache line apart.
+    /// A version counter for each shard, a cache line apart.
     private let versions: UnsafeMutablePointer<UInt64>
     private let items: UInt64
 
     private static let versionStride = 8
 
-    /// A store with room for all items, which are in it then.
+    /// Creates a store that is large enough for all items, and inserts them.
     init(threads: Int, items: UInt64) {
         count = threads * Self.shardsPerThread
         self.items = items
@@ -40,7 +40,7 @@ final class ManyShards: @unchecked Sendable {
         work(seed: 0, operations: Int(items), inOrder: true)
     }
 
-    /// As in a node: each shard begins on lines of its own, or the threads would wait for each other's.
+    /// As in a node, each shard starts on its own cache line, to avoid false sharing.
     private static let lineBytes = 128
     private static let strideBytes = (MemoryLayout<Shard>.stride + lineBytes - 1) / lineBytes * lineBytes
 
@@ -79,7 +79,7 @@ final class ManyShards: @unchecked Sendable {
         value.deallocate()
     }
 
-    /// Sets a second of so many threads together, each doing `operations` over keys that are there.
+    /// The total sets per second of that many threads, each doing `operations` on existing keys.
     func setsPerSecond(threads: Int, operations: Int, seed: UInt64) throws(SystemError) -> Double {
         let start = SystemClock.monotonic()
         var handles: [ThreadHandle] = []

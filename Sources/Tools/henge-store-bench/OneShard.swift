@@ -3,9 +3,9 @@ import ClusterCore
 import Glibc
 import Reactor
 
-/// One shard over all slices, and what can be timed on it. Values are of 100 bytes, or up to that where they change.
+/// Benchmarks of one shard that covers all slices. Values have 100 bytes, or up to 100 if their size changes.
 ///
-/// Nanoseconds are of the thread's processor time: others on the machine cost the wall clock, not this one.
+/// Times are the thread's CPU time, so other load on the machine does not count.
 struct OneShard: ~Copyable {
     static let valueBytes = 100
     /// The largest value that is set.
@@ -61,7 +61,7 @@ struct OneShard: ~Copyable {
         _ = shard.apply(operation, version: version, now: now)
     }
 
-    /// Sets keys in order, each once; nanoseconds a set. A life in seconds, or 0 for ever.
+    /// Sets each key once, in order, and returns nanoseconds per set. A `lifeSeconds` of 0 means no expiry.
     mutating func insert(_ range: Range<UInt64>, lifeSeconds: UInt32 = 0) -> Double {
         let expiry = lifeSeconds == 0 ? 0 : now.unixSeconds + lifeSeconds
         let start = Self.processorTime()
@@ -73,7 +73,7 @@ struct OneShard: ~Copyable {
         return Double(Self.processorTime() - start) / Double(range.count)
     }
 
-    /// Sets keys that are there, at random; nanoseconds a set. The value keeps its size or changes it.
+    /// Overwrites random existing keys, with or without a change of size. Returns nanoseconds per set.
     mutating func overwrite(items: UInt64, operations: Int, isResized: Bool) -> Double {
         let start = Self.processorTime()
         for _ in 0..<operations {
@@ -98,7 +98,7 @@ struct OneShard: ~Copyable {
         return Double(longest)
     }
 
-    /// Reads keys that are there, at random, one after the other, and copies their values; nanoseconds a get.
+    /// Reads random existing keys one at a time, and copies their values. Returns nanoseconds per get.
     mutating func get(items: UInt64, operations: Int) -> Double {
         var found = 0
         let start = Self.processorTime()
@@ -114,7 +114,7 @@ struct OneShard: ~Copyable {
         return Double(elapsed) / Double(operations)
     }
 
-    /// The same in batches: all keys hashed, then their lines asked for, pages, buckets, items, then read.
+    /// The same in batches: hashes all keys, prefetches their pages, buckets and items, and then reads.
     mutating func getBatched(items: UInt64, operations: Int) -> Double {
         let batches = max(1, operations / Self.batch)
         var found = 0
@@ -138,7 +138,7 @@ struct OneShard: ~Copyable {
         return Double(elapsed) / Double(found)
     }
 
-    /// Visits every item of every slice, 64 at a time; nanoseconds an item.
+    /// Visits every item of every slice, 64 at a time; nanoseconds per item.
     mutating func scan(items: UInt64) -> Double {
         var seen: UInt64 = 0
         var bytes = 0
@@ -160,7 +160,7 @@ struct OneShard: ~Copyable {
         return Double(elapsed) / Double(seen)
     }
 
-    /// Lets time pass until all items are dead, and has the shard take their memory back; nanoseconds an item.
+    /// Advances time until all items have expired, and reclaims their memory. Returns nanoseconds per item.
     mutating func expire(items: UInt64, lifeSeconds: UInt32) -> Double {
         let start = Self.processorTime()
         var turns = 0

@@ -42,7 +42,7 @@ struct PrimaryAndReplica: ~Copyable {
         var requests: UInt64 = 0
         var hits: UInt64 = 0
         var both: UInt64 = 0
-        /// The least of ten parts' shares.
+        /// The lowest share of hits that the replica had too, over the ten parts of the run.
         var leastShare = 1.0
         /// Since the beginning.
         var accessesSent: UInt64 = 0
@@ -73,7 +73,7 @@ struct PrimaryAndReplica: ~Copyable {
         value.deallocate()
     }
 
-    /// All slices begin with nothing at both, by a log of their own.
+    /// Starts all slices empty on both nodes, from a log made for the benchmark.
     private func begin() {
         var table = SliceTable()
         var changed: [Int] = []
@@ -106,7 +106,7 @@ struct PrimaryAndReplica: ~Copyable {
         }
     }
 
-    /// Takes all frames to where they go, and what follows from them.
+    /// Delivers all frames, including those that they trigger.
     private func deliver() {
         while !primary.turn.isEmpty || !replica.turn.isEmpty {
             deliver(from: primary, to: replica)
@@ -131,7 +131,7 @@ struct PrimaryAndReplica: ~Copyable {
         source.turn.removeAll()
     }
 
-    /// Requests of the sequence, the first `most` of it: get, and on a miss set.
+    /// Replays the first `most` requests: a get, and a set after a miss.
     mutating func replay(_ workload: Workload, most: Int) -> Result {
         var result = Result()
         var parts: [(hits: UInt64, both: UInt64)] = []
@@ -172,7 +172,7 @@ struct PrimaryAndReplica: ~Copyable {
         for part in parts {
             result.hits += part.hits
             result.both += part.both
-            // What is left over at the end is too little to be a tenth.
+            // Skip a part with too few hits to be meaningful, such as the remainder at the end.
             guard part.hits >= UInt64(partLength) / 10 else { continue }
             result.leastShare = min(result.leastShare, Double(part.both) / Double(part.hits))
         }

@@ -3,8 +3,8 @@ import CacheStore
 import ClusterCore
 import LoadGenerator
 
-// The store by itself: no sockets, no protocol. What an operation costs here is what is left to win or to lose once the
-// kernel has had its part; and what a replica has of its primary's items is what a takeover serves at once.
+// Benchmarks the store without sockets or protocol. An operation's cost here is what remains to optimize beyond the
+// kernel's share. The items that a replica shares with its primary are those it serves right after a failover.
 
 @main
 struct StoreBench: ParsableCommand {
@@ -129,7 +129,7 @@ struct Times: ParsableCommand {
         return samples
     }
 
-    /// Sets a second of two workers over those of one, in turn; each has its own store of four shards a worker.
+    /// The ratio of two workers' set rate to one worker's, measured alternately. Each store has four shards per worker.
     private func scaling() throws -> [Double] {
         let items = min(counts.max() ?? 1_000_000, 1_000_000)
         let one = ManyShards(threads: 1, items: items)
@@ -144,7 +144,7 @@ struct Times: ParsableCommand {
         return ratios
     }
 
-    /// What two threads that share nothing win over one: the most that the machine had to give.
+    /// The speedup of two threads that share nothing, which is the upper bound on this machine.
     private func control(_ kind: Control.Kind) throws -> [Double] {
         let control = Control(bytes: 256 << 20)
         var ratios: [Double] = []
