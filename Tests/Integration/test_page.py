@@ -266,6 +266,7 @@ class RemotePageTest(Visits, NetworkTest):
     """The browser is on another machine than the nodes."""
 
     @support.long
+    @support.quiet
     def test_page_begins_shows_and_cancels_a_drain(self) -> None:
         token = self.token("operate")
         cluster = self.cluster(4, arguments=self.tokens_file())
