@@ -166,7 +166,9 @@ class NetworkFaultTest(FaultTest, NetworkTest):
     def test_runbook_of_a_blocked_path_between_two_nodes(self) -> None:
         cluster = self.watch(3)
         self.filled(cluster, 2000)
-        cluster.network.split(["n1"], ["n3" if cluster.status("n1")["leader"] == "n2" else "n2"])
+        relay, target = ("n2", "n3") if cluster.status("n1")["leader"] == "n2" else ("n3", "n2")
+        self.prevent_relay(relay, target)
+        cluster.network.split(["n1"], [target])
         self.follow("HengeDegraded")
         cluster.network.heal()
         self.assert_alerts_end()
@@ -232,7 +234,8 @@ class NetworkFaultTest(FaultTest, NetworkTest):
 
     @support.long
     def test_runbooks_of_a_slow_link_and_a_process_that_is_held_up(self) -> None:
-        cluster = self.watch(3)
+        # The shortened alert needs far more pauses than the real one, and so many would quarantine the node.
+        cluster = self.watch(3, arguments=("--quarantine", "false"))
         with shoppers(cluster.node("n1")):
             cluster.network.set(["n1"], ["n2", "n3"], delay=0.06)
             self.follow("HengeSlow")

@@ -1,4 +1,4 @@
-"""Twelve states of real clusters: whether verdict, exit codes and alerts say what clients really meet."""
+"""States of real clusters: whether verdict, exit codes and alerts say what clients really meet."""
 
 from __future__ import annotations
 
@@ -32,6 +32,7 @@ STATES = {
     "one stopped on purpose": Row("changing", 0, 0, "all", ""),
     "one drains": Row("changing", 0, 0, "all", ""),
     "one dead, its copies made anew": Row("ok", 0, 0, "all", "NodeMissing"),
+    "a relay between two of three": Row("ok", 0, 0, "all", "NodeSick"),
     "one node alone": Row("at risk", 0, 3, "all", "AtRisk"),
     "one of three dead": Row("at risk", 0, 3, "all", "AtRisk NodeMissing ShortOfCopies"),
     "split, the larger side": Row("at risk", 0, 3, "all", "AtRisk Down NodeMissing ShortOfCopies"),
@@ -87,6 +88,11 @@ class StatesTest(WatchedTest, NetworkTest):
 
         leader = cluster.status("n1")["leader"]
         one, other = (node.name for node in cluster.nodes if node.name != leader)
+        cluster.network.split([one], [other])
+        self.assert_state("a relay between two of three", "fully replicated", via=one)
+        cluster.network.heal()
+        self.assert_state("three nodes at rest", "healthy", via=one)
+        self.prevent_relay(leader, other)
         cluster.network.split([one], [other])
         self.assert_state("no way between two of three", "slices", via=one)
         cluster.network.split([leader], [other])

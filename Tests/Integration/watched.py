@@ -45,6 +45,10 @@ class WatchedTest(ClusterTest):
         for name in names:
             self.watched.kill(name)
 
+    def prevent_relay(self, relay: str, target: str) -> None:
+        """Makes their link too slow for the probe of a relay, but not for leases."""
+        self.watched.network.set([relay, target], [relay, target], delay=0.11)
+
     def order(self, *arguments: str, via: str = "n1") -> None:
         """A command that must succeed."""
         done = self.watched.run(*arguments, via=via)
