@@ -112,6 +112,23 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
         #expect(rig.value() == nil)
     }
 
+    /// The threads that miss after the delete wait for the lock, then hit, and so never replace the value.
+    @Test(arguments: [false, true])
+    func `a stale value does not last if threads on one connection lock the key`(isInterrupted: Bool) {
+        let rig = makeRig(.primary)
+        let shared = rig.client()
+        for _ in 0..<3 {
+            rig.ask(shared, delete + get + get)
+            rig.set(shared, "v")
+        }
+        rig.ask(shared, delete + get + get)
+        if isInterrupted { rig.ask(shared, "get u:other\r\n") }
+        rig.ask(shared, delete + get + get)
+        rig.set(shared, "old")
+        rig.pass(1000)
+        #expect(rig.value() == nil)
+    }
+
     @Test(arguments: CacheAsideRoute.allCases)
     func `reads of a prefix stop waiting after timeouts, until a wait would have paid`(route: CacheAsideRoute) {
         let rig = makeRig(route)

@@ -189,10 +189,10 @@ struct RefillMatcher: ~Copyable {
         (entry.pointee.frame.bound, entry.pointee.frame.oldestBound) = (match?.bound ?? 0, match?.oldestBound ?? 0)
         // Either this `set` or the one that took its miss is an update. As a delete, it is right in both cases.
         if isTaken, isSet { entry.pointee.frame.exptime = -1 }
-        if storage.pointee.refills.doubleChecks.noteRefill(hash, isOwnSet: isSet && match?.isOwn == true),
+        if let bound = storage.pointee.refills.doubleChecks.noteRefill(hash, isOwnSet: isSet && match?.isOwn == true),
             rules.recognizesDoubleChecks
         {
-            entry.pointee.frame.oldestBound = entry.pointee.frame.bound
+            entry.pointee.frame.oldestBound = bound
         }
         if let skipped = storage.pointee.refills.skipped, skipped.hash == hash {
             storage.pointee.refills.skipped = nil
@@ -296,7 +296,7 @@ struct RefillMatcher: ~Copyable {
         let (group, connection) = identify(hash, storage)
         let tenant = storage.pointee.state.tenant
         storage.pointee.refills.stripes |= UInt16(1) << OpenMisses.stripe(of: group)
-        storage.pointee.refills.doubleChecks.noteMiss(hash)
+        storage.pointee.refills.doubleChecks.noteMiss(hash, bound: head.bound)
         misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
             $0.open(
                 group,
