@@ -15,7 +15,7 @@ function visitor({who, role, tokens, isRevoked}) {
 }
 
 export function showAccess() {
-  const {access} = state, inOrOut = {'data-id': 'door'};  // one element for both, which keeps the focus
+  const {access} = state, inOrOut = {'data-id': 'door'};  // one element for both buttons, so that it keeps the focus
   show(byId('access'), access && [
     html('span.soft', visitor(access)),
     actButton('flush'),
@@ -28,7 +28,7 @@ on('click', 'sign-in', () => byId('sign-in').showModal());
 
 on('click', 'sign-out', () => {
   dropToken();
-  // At once: the node may not be there to say so.
+  // Show the sign-out at once, because the node may be unreachable.
   update({access: {tokens: true}, traffic: undefined});
   connect();
 });

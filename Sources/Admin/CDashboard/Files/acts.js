@@ -1,4 +1,4 @@
-// The dialogue before drain, undrain, forget and flush.
+// The confirmation dialog for drain, undrain, forget and flush.
 
 import {ask} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
@@ -6,7 +6,7 @@ import {button, facts, note, problem} from './parts.js';
 import {may, state} from './state.js';
 import {printable} from './words.js';
 
-// `subject` is what the request's body calls the target.
+// `subject` names the field of the request body that holds the target.
 const ACTS = {
   drain: {verb: 'Drain', role: 'operate', subject: 'node', outcome: 'The drain has started.'},
   undrain: {verb: 'Undrain', role: 'operate', subject: 'node', outcome: 'The drain was canceled.'},
@@ -14,12 +14,12 @@ const ACTS = {
   flush: {verb: 'Flush', role: 'admin', subject: 'tenant', outcome: 'The items were flushed.'},
 };
 
-// What the dialogue is about, {act, target, force}, and how far it has come.
+// The open dialog's {act, target, force}, and its progress.
 let current;
 
 const titleOf = (act, target) => `${ACTS[act].verb} ${target ? printable(target, 40) : 'all items'}`;
 
-// Nothing for those who may not.
+// No button is shown to users who lack the role.
 export const actButton = (act, target) => may(ACTS[act].role)
   && button('act', `${ACTS[act].verb} …`, {'data-act': act, 'data-target': target,
     'aria-label': titleOf(act, target), disabled: Boolean(state.lost)});
@@ -54,7 +54,7 @@ function showDialogue() {
       preview && !isDone && nextStep(current)));
 }
 
-// An answer belongs to the dialogue that asked, which may have given way to another.
+// Applies a response to the dialog that sent the request, which another dialog may have replaced by now.
 async function advance(changes) {
   const asking = current;
   showDialogue();
@@ -87,7 +87,7 @@ on('click', 'copy', async () => {
     await navigator.clipboard.writeText(current.preview.command);
     current.copied = 'Copied';
   } catch {
-    // Browsers have no clipboard for pages that came from another machine without TLS.
+    // Browsers deny clipboard access to pages loaded from another machine without TLS.
     current.copied = 'Selected';
   }
   showDialogue();

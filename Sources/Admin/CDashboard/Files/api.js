@@ -9,7 +9,7 @@ export const keptToken = () => sessionStorage.getItem(TOKEN);
 export const keepToken = token => sessionStorage.setItem(TOKEN, token);
 export const dropToken = () => sessionStorage.removeItem(TOKEN);
 
-// A POST where there is a body. Throws an error whose message is for people.
+// Sends a POST if there is a body. Throws an error whose message can be shown to the user.
 /**
  * @param {string} resource
  * @param {{query?: object, body?: object, token?: string, signal?: AbortSignal}} options
@@ -30,8 +30,8 @@ export async function request(resource, {query = {}, body, token = keptToken(), 
 
 export const ask = async (resource, options) => (await request(resource, options)).json();
 
-// For what the stream does not bring. The function that is returned gives {report}, {failure}, or {} while
-// it waits. It asks again whenever `round` is another object, and forgets all when `query` is false.
+// Fetches a resource that the live stream lacks. The returned function gives {report}, {failure}, or {} while it waits.
+// It fetches again whenever `round` is a different object, and drops the result when `query` is false.
 export function onDemand(resource) {
   let current = {};
   async function renew(question, query, round) {

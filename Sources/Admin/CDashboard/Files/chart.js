@@ -1,20 +1,20 @@
-// The picture of one figure over time.
+// The chart of one metric over time.
 
 import {svg} from './dom.js';
 
-// The picture is stretched: across it counts seconds, upwards hundredths of the scale.
+// The SVG is stretched to fit: x is in seconds, y in hundredths of the scale.
 const HEIGHT = 100, MARGIN = 4, TICK = 9;
 
 export const isPartial = sample => sample.told < sample.members;
 
-// The next round number; none where there is nothing to draw.
+// The largest value, rounded up to a round number; undefined if there is nothing to draw.
 export function scaleFor(values) {
   if (!values.some(Number.isFinite)) return undefined;
   const most = Math.max(1, ...values.filter(Number.isFinite)), power = 10 ** Math.floor(Math.log10(most));
   return power * [1, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10].find(factor => factor * power >= most);
 }
 
-// A line ends where a sample is missing, and where whole and partial ones meet.
+// Splits the line at missing samples, and between complete and partial samples.
 function stretches(points, interval) {
   const all = [];
   points.forEach((point, index) => {
@@ -25,7 +25,7 @@ function stretches(points, interval) {
   return all;
 }
 
-// A sample tells of the interval before it, so that even a single one is a line.
+// A sample covers the interval before it, so even a single sample is drawn as a line.
 function stretchView(points, interval) {
   const [first] = points, start = Math.max(0, first.x - interval);
   const line = `M${start} ${first.y}${points.map(({x, y}) => `L${x} ${y}`).join('')}`;
@@ -33,7 +33,7 @@ function stretchView(points, interval) {
   return [svg('path.area', {d: `${line}V${HEIGHT}H${start}Z`}), svg('path.line.whole', {d: line})];
 }
 
-// `value` reads the figure from a sample's rates. `marks`, `moment` and the span are in Unix seconds.
+// `value` reads the metric from a sample's rates. `marks`, `moment` and the span are in Unix seconds.
 export function chart({samples, value, scale, span: {start, end, interval}, marks, moment}, attributes) {
   const width = end - start;
   const points = samples.filter(sample => value(sample.rates) !== undefined).map(sample => ({

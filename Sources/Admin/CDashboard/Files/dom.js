@@ -1,4 +1,4 @@
-// How elements are made and kept up to date.
+// Creates and updates DOM elements.
 
 /** @returns {any} an element whose kind the caller knows */
 export const byId = id => document.getElementById(id);
@@ -6,7 +6,7 @@ export const byId = id => document.getElementById(id);
 // Lists may be nested, and `condition && part` may leave a part out.
 const present = parts => parts.flat(Infinity).filter(Boolean);
 
-// Strings become text here, and there is no other way into the document: so none becomes markup.
+// All content enters the document here, and strings become text nodes, so no string is parsed as markup.
 function fill(element, classes, content) {
   const attributes = content[0]?.constructor === Object ? content.shift() : {};
   const names = present([classes, attributes.class]).join(' ');
@@ -26,8 +26,8 @@ const maker = namespace => (selector, ...content) => {
 export const html = maker('http://www.w3.org/1999/xhtml');
 export const svg = maker('http://www.w3.org/2000/svg');
 
-// Gives an element this content by changing only what differs, so that focus and selection stay.
-// Children that come, go or change places have a `data-id`.
+// Sets an element's content by changing only what differs, which preserves focus and selection. Children that are
+// added, removed or reordered need a `data-id`.
 export function show(element, ...content) {
   const hadFocus = element.contains(document.activeElement);
   patchChildren(element, [...fill(html('div'), [], content).childNodes]);
@@ -43,7 +43,7 @@ function patchChildren(parent, models) {
   for (const node of [...unused.values()].flat()) node.remove();
   let place = parent.firstChild;
   for (const child of children) {
-    // A node that is moved loses focus and selection: the others go around it.
+    // Moving a DOM node loses its focus and selection, so move the others around it instead.
     if (child === place || (child.parentNode === parent && isInUse(child) && follows(child, place))) {
       place = child.nextSibling;
     } else {
@@ -66,7 +66,7 @@ function patch(node, model) {
   return node;
 }
 
-// What is selected before or behind a figure that changes stays selected.
+// Replaces only the changed part of a text, so that a selection before or after it is preserved.
 function patchText(node, text) {
   const shared = Math.min(node.length, text.length);
   let head = 0, tail = 0;

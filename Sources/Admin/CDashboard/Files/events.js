@@ -1,4 +1,4 @@
-// What happened, and who did what.
+// The list of cluster events and operator actions.
 
 import {byId, html, show} from './dom.js';
 import {heading, more, note} from './parts.js';
@@ -15,7 +15,7 @@ const done = ({what, who, from, node, result, times}) =>
   `${what}${who === '-' ? '' : ` by ${who}`} from ${from}${node ? ` via ${node}` : ''}: ${result}`
   + (times > 1 ? ` (${times} times)` : '');
 
-// What happened and what was done as one list of {at, text}, the newest first.
+// Merges events and operator actions into one list of {at, text}, newest first.
 export function withEvents(known, {events, changes}) {
   const line = words => report => ({at: report.unixMilliseconds, text: printable(words(report))});
   const news = [...events.map(line(happened)), ...changes.map(line(done))].reverse();

@@ -1,4 +1,4 @@
-// Four charts of the last hour, and the moment that is pointed at.
+// Four charts of the last hour, with a cursor that selects a time.
 
 import {onDemand} from './api.js';
 import {chart, isPartial, scaleFor} from './chart.js';
@@ -9,7 +9,7 @@ import {heading, note, problem} from './parts.js';
 import {state} from './state.js';
 import {amount, clock, duration, latency, listed, minute, ratio} from './words.js';
 
-// In seconds. A young cluster's minutes fill the charts, instead of a corner of them.
+// In seconds. With less than an hour of history, the charts stretch it to their full width.
 const INTERVAL = 10, HOUR = 3600, MINUTE = 60;
 const KEY_STEPS = {
   ArrowLeft: -INTERVAL, ArrowRight: INTERVAL, PageDown: -MINUTE, PageUp: MINUTE, Home: -HOUR, End: HOUR,
@@ -24,10 +24,10 @@ const FIGURES = [
 ];
 
 const historyOfNode = onDemand('history');
-// The name of the one node that is shown, and the end of the interval that is pointed at.
+// The name of the selected node, and the end of the interval under the cursor.
 let chosen, moment;
 
-// What is told again replaces what was known of that time, unless a node that told of it is gone since.
+// A new sample replaces the known one for the same time, unless fewer members contributed to it.
 export function withSamples(known, {samples}) {
   const fullestLast = [...known, ...samples].sort((one, other) =>
     one.unixSeconds - other.unixSeconds || one.told - other.told);
@@ -36,7 +36,7 @@ export function withSamples(known, {samples}) {
 
 const endOfInterval = milliseconds => Math.ceil(milliseconds / 1000 / INTERVAL) * INTERVAL;
 
-// By the node's clock: the browser's may be wrong.
+// Uses the node's clock, because the browser's may be wrong.
 function currentSpan() {
   const end = endOfInterval(state.overview.unixMilliseconds);
   const known = end - (state.samples[0]?.unixSeconds ?? end) + INTERVAL;
@@ -49,7 +49,7 @@ function source(node) {
   const {report, failure} = historyOfNode(node && !node.silent && {node: node.name}, state.samples);
   if (!node) return {samples: state.samples, now: state.overview.total};
   if (node.silent) return {samples: [], failure: `${node.name} is not responding; its history is unavailable`};
-  // Of itself a node tells all, however many members there were.
+  // A single node's samples are never partial, however many members the cluster had.
   return {samples: report?.samples.map(sample => ({...sample, members: 1})) ?? [], now: node.rates, failure};
 }
 
@@ -100,7 +100,7 @@ export function showHistory() {
     html('div', {id: 'moment'}, moment ? momentView(pointed) : legend(samples)));
 }
 
-// At nothing, without seconds.
+// Moves the cursor, or clears it if `seconds` is undefined.
 function pointAt(seconds) {
   const {start, end} = currentSpan();
   moment = seconds && Math.min(end, Math.max(start + INTERVAL, Math.round(seconds / INTERVAL) * INTERVAL));
@@ -114,7 +114,7 @@ function followPointer(element, {clientX}) {
 
 on('pointermove', 'point', followPointer);
 on('click', 'point', followPointer);
-// A finger leaves as soon as it has pointed.
+// A touch fires `pointerout` as soon as the finger lifts, so it must not clear the cursor.
 on('pointerout', 'point', (_, {pointerType}) => pointerType === 'touch' || pointAt());
 on('focusout', 'point', () => state.overview && pointAt());
 

@@ -1,4 +1,4 @@
-// A key that is looked up, and its value.
+// Looks up a key and shows its value.
 
 import {onDemand, request} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
@@ -11,7 +11,7 @@ const TYPING_MILLISECONDS = 300;
 const VALUE_BYTES_MAX = 2048;
 
 const inspect = onDemand('key');
-// {key, tenant}, and `value` once that was asked for.
+// {key, tenant}, and `value` once the user has requested it.
 let wanted = {};
 let typing;
 
@@ -88,7 +88,7 @@ on('click', 'look-up', ({dataset: {key, tenant = ''}}) => {
 });
 
 on('click', 'value', async () => {
-  // Another key may be typed before the answer is there.
+  // The user may type another key before the response arrives.
   const asked = wanted;
   asked.value = asked.value ? undefined : await readValue();
   update();

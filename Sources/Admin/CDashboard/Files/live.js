@@ -1,15 +1,16 @@
-// The stream of `/v1/live`, its loss, and the next attempt.
+// Reads the `/v1/live` stream, and reconnects when it is lost.
 
 import {ask, dropToken, keptToken, request} from './api.js';
 import {withEvents} from './events.js';
 import {withSamples} from './history.js';
 import {NOTHING_TOLD, state, update} from './state.js';
 
-// Three rounds of the stream, and a little.
+// Three update intervals of the stream, plus a margin.
 export const SILENCE_MILLISECONDS = 7000;
 const RETRY_MILLISECONDS = 2000;
 
-// What each kind of message changes. The first of its kind on a connection tells all, later ones what is new.
+// How each kind of message changes the state. On a connection, the first of a kind is complete, and later ones carry
+// what is new.
 const CHANGES = {
   overview: overview => ({overview, heardAt: Date.now(), lost: undefined}),
   traffic: traffic => ({traffic}),
@@ -19,7 +20,7 @@ const CHANGES = {
 
 let connection, timer;
 
-// One thing is awaited at a time: the next bytes, or the next attempt.
+// One timer serves as either the read timeout or the retry delay.
 function after(milliseconds, action) {
   clearTimeout(timer);
   timer = setTimeout(action, milliseconds);
@@ -31,7 +32,7 @@ function retry(reason) {
   update({lost: reason});
 }
 
-// A node that hangs, or a cable that is pulled, closes nothing.
+// A hung node or a pulled cable does not close the connection, so a timeout is needed.
 const expectBytes = () => after(SILENCE_MILLISECONDS, () => retry('the node is not responding'));
 
 // Server-sent events, read by hand since EventSource cannot send a token.
@@ -50,7 +51,7 @@ async function* messages(answer) {
   }
 }
 
-// A token that was taken back is not tried again: that would count as guessing.
+// Drops a revoked token, because retrying it would count as guessing.
 async function askAccess(signal) {
   const access = await ask('access', {signal});
   if (access.who || !keptToken()) return access;
@@ -72,7 +73,7 @@ async function follow(signal) {
   }
 }
 
-// Begins anew, as whoever is signed in now.
+// Reconnects as the user who is now signed in.
 export function connect() {
   connection?.abort();
   connection = new AbortController();

@@ -1,11 +1,11 @@
-// The members as ring, table and charts need them.
+// Prepares the members for the ring, the table and the charts.
 
 import {html} from './dom.js';
 import {state} from './state.js';
 import {printable} from './words.js';
 
 const COLOURS = 8;
-// Among more, colours are noise: only nodes with which something is the matter have one.
+// With more members, colours are noise, so only nodes in an unusual state get one.
 const COLOURED_MEMBERS_MAX = 24;
 const BY_NUMBER = new Intl.Collator('en', {numeric: true});
 const colours = new Map();
@@ -13,14 +13,14 @@ const colours = new Map();
 export const sum = (list, value) => list.reduce((total, one) => total + (value(one) ?? 0), 0);
 export const requests = rates => rates && rates.reads + rates.writes;
 
-// A node keeps its colour while others come and go.
+// A node keeps its colour when others join or leave.
 function colourOf(name, tone) {
   if (state.overview.status.members.length > COLOURED_MEMBERS_MAX) return tone ?? 'grey';
   if (!colours.has(name)) colours.set(name, `c${colours.size % COLOURS}`);
   return colours.get(name);
 }
 
-// In a word, and the class that colours it; none where it is as usual.
+// Returns a short label for the state and its colour class; the normal state has no class.
 function conditionOf({lifecycle, liveness, stopped, diskFailed, diskTier, damped, weight, impairment}) {
   if (lifecycle === 'left') return ['left', 'soft'];
   if (stopped) return ['stopped, expected back', 'busy'];
@@ -35,7 +35,7 @@ function conditionOf({lifecycle, liveness, stopped, diskFailed, diskTier, damped
 
 const isAway = ({liveness, lifecycle, stopped}) => liveness === 'down' || lifecycle === 'left' || stopped;
 
-// Status and figures of each member in one object, n2 before n10.
+// Status and statistics of each member in one object, in natural order (n2 before n10).
 export function members() {
   const {status, nodes} = state.overview;
   const figures = new Map(nodes.map(node => [node.name, node]));
@@ -45,7 +45,7 @@ export function members() {
     return {
       ...member, ...figures.get(member.name), condition, tone,
       isAway: isAway(member),
-      // Not of the primaries: a node that drains gives those up long before its items.
+      // Counts all stored slices, because a draining node hands off its primaries long before its items.
       share: member.copies / (copies || 1),
       colour: colourOf(member.name, tone),
       look: isAway(member) ? 'hollow' : member.lifecycle === 'draining' && 'pale',
@@ -53,7 +53,7 @@ export function members() {
   });
 }
 
-// Without the domain, where all members have the same.
+// Omits the domain if all members share it.
 export function shortName(name, lengthMax = 21) {
   const [domain] = name.match(/\.[a-z].*/i) ?? [];
   const isShared = domain && state.overview.status.members.every(member => member.name.endsWith(domain));

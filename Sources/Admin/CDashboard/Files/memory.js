@@ -10,7 +10,7 @@ import {amount, bytes, duration, listed, percent, printable, ratio} from './word
 const ROWS_MAX = 8;
 // A smaller gain from compression is not worth its CPU time.
 const GAIN_MIN = 1.1;
-// The curve's picture, and the least range of hit ratios between its top and bottom.
+// The size of the curve's chart, and the smallest range of hit ratios that its y axis spans.
 const WIDTH = 340, TOP = 26, BOTTOM = 106, RANGE_MIN = 0.05;
 
 const latest = onDemand('memory');
@@ -77,7 +77,7 @@ const prediction = report => !report.curve.length ? note('Warming up: too few re
     report.warmingUp && ' Warming up: the real differences may be larger.'),
 ];
 
-// It is renewed with the traffic, which needs the same access.
+// The report is refreshed with each traffic report, which needs the same permission.
 export function showMemory() {
   const {report, failure} = latest(state.traffic && {}, state.traffic);
   const isLong = report && Math.max(report.prefixes.length, report.tenants.length) > ROWS_MAX;

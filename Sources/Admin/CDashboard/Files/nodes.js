@@ -29,7 +29,7 @@ const memoryCell = node => [bar(node.bytes / (node.memory || 1), memory(node)), 
 const diskCell = ({diskTier}) =>
   diskTier ? [bar(diskTier.bytes / (diskTier.size || 1), diskUse(diskTier)), ' ', bytes(diskTier.bytes)] : '–';
 
-// Narrow screens leave out `wide` and `wider` ones; a node's details have them all.
+// Narrow screens hide the `wide` and `wider` columns; a node's details show them all.
 const FIGURES = [
   {title: 'share', cell: whilePresent(node => percent(node.share)), kind: 'wide'},
   {title: 'memory', cell: whilePresent(memoryCell), kind: 'wide left'},
@@ -86,7 +86,7 @@ function totals(all) {
   ]);
 }
 
-// Of many, those come first with which something is the matter.
+// If the list is too long, nodes in an unusual state come first.
 function shown(all) {
   if (all.length <= ROWS_MAX) return all;
   const rank = node => node.lifecycle === 'left' ? 2 : node.tone || node.silent ? 0 : 1;

@@ -1,4 +1,4 @@
-// Where the script begins.
+// The script's entry point.
 
 import {showAccess} from './access.js';
 import {showCacheAside} from './cache-aside.js';
@@ -26,6 +26,6 @@ function showFigures() {
 }
 
 watch(showVerdict, showAccess, showFigures);
-// Figures grow old just when nothing comes.
+// The age of the data must keep updating when no messages arrive.
 setInterval(showVerdict, 1000);
 connect();

@@ -11,7 +11,7 @@ export const button = (name, content, attributes) =>
   html('button', {type: 'button', 'data-do': name, ...attributes}, content);
 export const bar = (share, label, tone) => html('progress', {value: share, 'aria-label': label, class: tone});
 
-// Pairs of a label and what it says; those that say nothing are left out.
+// Renders [label, content] pairs, and omits those without content.
 export const facts = (kind, pairs) => html('dl', {class: kind}, pairs.map(([label, content]) =>
   content && html('div', {'data-id': label}, html('dt', label), html('dd', content))));
 

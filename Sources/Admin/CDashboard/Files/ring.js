@@ -1,4 +1,5 @@
-// Stones for shares, streams for slices that move, lamps for the owners of a key.
+// Draws the ring: blocks (stones) for each node's share, arrows (streams) for slices that move, and markers (lamps) for
+// the owners of a key.
 
 import {byId, show, svg} from './dom.js';
 import {foundKey} from './key.js';
@@ -6,20 +7,20 @@ import {members, requests, shortName, sum} from './members.js';
 import {state} from './state.js';
 import {amount, bytes, counted, percent} from './words.js';
 
-// Angles are in radians, clockwise from the top; lengths in the units of the picture, which is 360 wide.
+// Angles are in radians, clockwise from the top; lengths are in SVG units, and the picture is 360 wide.
 const TURN = 2 * Math.PI;
 const INNER = 116, OUTER = 148, LABELS = 164;
 const STONE_ANGLE = TURN / 24;
 const LETTER_WIDTH = 7.5;
 const STREAM_WIDTH_MIN = 1.2, STREAM_WIDTH_MAX = 6;
-// So that a trickle looks like one, even where nothing is faster.
+// Keeps a slow transfer thin, even if it is the fastest one.
 const WIDEST_BYTES_PER_SECOND_MIN = 1 << 20;
 
 const point = (angle, radius) => [Math.sin(angle), -Math.cos(angle)].map(part => (part * radius).toFixed(1));
 const degrees = angle => (angle * 360 / TURN).toFixed(1);
 const shortestWay = (from, to) => (to - from + 1.5 * TURN) % TURN - TURN / 2;
 
-// Who is away holds nothing, and leaves a hole as long as its weight. Who holds nearly nothing still shows.
+// An absent member leaves a gap in proportion to its weight. A nearly empty member gets a minimum arc.
 function layOut() {
   const all = members().filter(member => member.weight > 0 && member.lifecycle !== 'left');
   const due = member => member.weight / sum(all, one => one.weight);
@@ -48,14 +49,14 @@ function stones(run) {
     svg('title', describe(run)));
 }
 
-// Short names stand upright, longer ones lie along the ring.
+// Short names are horizontal; longer ones are rotated to follow the ring.
 function label({run, text}) {
   const turned = text.length <= 4 ? 0 : run.middle + (Math.cos(run.middle) < 0 ? TURN / 2 : 0);
   const transform = `translate(${point(run.middle, LABELS)}) rotate(${degrees(turned)})`;
   return svg('text.label', {transform, class: run.tone}, text);
 }
 
-// As many as have room: first the owners of the key, then nodes with which something is the matter.
+// Places as many labels as fit: first the key's owners, then nodes in an unusual state.
 function labels(runs, owners) {
   const rank = run => owners.includes(run) ? 0 : run.tone ? 1 : 2;
   const placed = [];
@@ -67,7 +68,7 @@ function labels(runs, owners) {
   return placed.map(label);
 }
 
-// The ends of a run's streams lie side by side, each towards its other end, so that few of them cross.
+// Spreads the ends of a node's arrows along its arc, ordered by their other ends, so that few arrows cross.
 function mouth(run, flow, flows) {
   const farEnd = ({from, to}) => ((from === run ? to : from).middle - run.middle + TURN) % TURN;
   const own = flows.filter(({from, to}) => from === run || to === run)
@@ -75,7 +76,7 @@ function mouth(run, flow, flows) {
   return run.start + run.angle * (own.indexOf(flow) + 1) / (own.length + 1);
 }
 
-// A bow that ends in an arrow; the farther it goes, the deeper.
+// A curved arrow; the farther apart its ends are, the closer it bends to the centre.
 function stream(flow, flows) {
   const {from, to, bytesPerSecond} = flow, start = mouth(from, flow, flows), end = mouth(to, flow, flows);
   const bend = 92 - 14 * Math.abs(shortestWay(start, end));
@@ -90,7 +91,7 @@ function stream(flow, flows) {
 
 function streams(named) {
   const {transfers, status: {ring: {slices}}} = state.overview;
-  // Rates are of the last seconds, and outlast the movement.
+  // Rates cover the last few seconds, so they stay above zero after the rebalance has ended.
   if (slices.settled === slices.total) return [];
   const flows = transfers.map(one => ({...one, from: named(one.from), to: named(one.to)}))
     .filter(({from, to}) => from && to);

@@ -1,13 +1,13 @@
-// What is known, and who is told when that changes.
+// The dashboard's state, and the views that are redrawn when it changes.
 
-// What the node has told, before it has. The reports are those of ops/api.json.
+// The state before the node has sent anything. ops/api.json defines the reports.
 export const NOTHING_TOLD = {overview: undefined, traffic: undefined, samples: [], events: []};
 
 export const state = {
   ...NOTHING_TOLD,
   access: undefined,
-  heardAt: undefined,  // when the overview came, by this browser's clock
-  lost: undefined,     // why nothing comes
+  heardAt: undefined,  // when the last overview arrived, by this browser's clock
+  lost: undefined,     // why the connection is lost
   open: {},            // which lists are shown in full, by name
 };
 

@@ -41,7 +41,7 @@ function taskView(task) {
 }
 
 export function showTasks() {
-  // Old tasks hardly change: they are renewed as seldom as the history, and the overview has the last word.
+  // Old tasks rarely change, so they are refreshed only with the history. The overview's version of a task wins.
   const older = allTasks(state.open.tasks && {}, state.samples);
   const told = [...older.report?.tasks ?? [], ...state.overview.status.tasks];
   const tasks = [...new Map(told.map(task => [task.id, task])).values()].reverse();

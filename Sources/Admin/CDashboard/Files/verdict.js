@@ -1,4 +1,4 @@
-// The node's verdict, and whether it is still news.
+// Shows the cluster's health as the node reports it, and whether that report is stale.
 
 import {byId, html, show} from './dom.js';
 import {SILENCE_MILLISECONDS} from './live.js';
@@ -14,11 +14,11 @@ const UNKNOWN = {level: 'unknown', sentence: 'this node does not report cluster 
 
 const health = () => state.overview.status.health ?? UNKNOWN;
 const age = () => duration((Date.now() - state.heardAt) / 1000);
-// By the clock too: no timer runs while a laptop sleeps.
+// Also checks the clock, because timers do not run while a laptop sleeps.
 const isOld = () =>
   Boolean(state.lost || (state.overview && Date.now() - state.heardAt > SILENCE_MILLISECONDS));
 
-// The node's words, with the commands that they quote set off.
+// Renders the node's text, with quoted commands formatted as code.
 const withCommands = text =>
   printable(text).split(/'(henge [^']*)'/).map((part, index) => index % 2 ? html('code', part) : part);
 
@@ -60,7 +60,7 @@ export function showVerdict() {
   const level = isOld() ? 'no connection' : status && health().level;
   const title = listed(level, status?.cluster, 'Henge');
   if (document.title !== title) document.title = title;
-  // Only the level is read aloud unasked: the sentence of a drain changes all the time.
+  // Screen readers announce only the level, because the summary changes constantly during a drain.
   show(byId('spoken'), level);
   show(byId('about'), html('h1', printable(status?.cluster ?? 'Henge', 40)), status && note(about(status)));
   show(byId('connection'), connection());

@@ -1,4 +1,4 @@
-// Figures, times and strangers' bytes as people read them.
+// Formats numbers, times and untrusted text for display.
 
 const orDash = format => value => value === undefined ? '–' : format(value);
 const short = value => String(Number(value.toFixed(value < 9.95 ? 1 : 0)));
@@ -22,7 +22,7 @@ export const bytes = orDash(value => {
   return `${short(value)} ${units[0]}`;
 });
 
-// In its two largest units.
+// Formats a duration in its two largest units.
 export const duration = orDash(seconds => {
   const parts = [[seconds / 86400, 'd'], [seconds / 3600 % 24, 'h'], [seconds / 60 % 60, 'min'],
     [seconds % 60, 's']].map((/** @type {any[]} */ [count, unit]) => count >= 1 && `${Math.floor(count)} ${unit}`);
@@ -35,20 +35,20 @@ const DAY = new Intl.DateTimeFormat('en-GB', {day: 'numeric', month: 'short'});
 
 export const minute = new Intl.DateTimeFormat('en-GB', {timeStyle: 'short'}).format;
 
-// With the day, unless that is today.
+// Formats a time, with the date unless it is today.
 export function clock(milliseconds) {
   const day = DAY.format(milliseconds);
   return (day === DAY.format() ? '' : `${day} `) + TIME.format(milliseconds);
 }
 
-// Without its middle where it is long: names differ at either end.
+// Cuts the middle out of a long text, because names differ at either end.
 function cut(text, lengthMax) {
   const letters = [...text], half = Math.floor((lengthMax - 1) / 2);
   if (letters.length <= lengthMax) return text;
   return [...letters.slice(0, half), '…', ...letters.slice(-half)].join('');
 }
 
-// Spells out what cannot be seen, or would turn the text around it.
+// Escapes characters that are invisible or change the text direction.
 export const escaped = text => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, letter =>
   `\\u{${letter.codePointAt(0).toString(16)}}`);
 
