@@ -4,7 +4,7 @@ import Testing
 
 @testable import Bridge
 
-/// A bridge with one client, whose servers say only what the test has them say.
+/// A bridge with one client, and servers whose replies the test scripts.
 private final class Rig: BridgeHost {
     let client = Connection()
     var isDiskFull = false

@@ -8,7 +8,7 @@ import Testing
     struct Control: CustomTestStringConvertible {
         let rules: BridgeRules
         let finds: Violation
-        /// Where the search begins. It only saves time.
+        /// The first seed to try. It only saves time.
         let seed: UInt64
         let testDescription: String
 

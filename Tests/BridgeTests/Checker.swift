@@ -17,9 +17,9 @@ struct Checker {
         var close = Int.max
     }
 
-    /// By the value, which is unique.
+    /// Indexed by the set's value, which is unique.
     var arrivals: [Int: Arrival] = [:]
-    /// The first of each kind.
+    /// The first violation of each kind.
     private(set) var violations: [Violation: String] = [:]
     private(set) var hits = 0
     private var items: [String: Item] = [:]
@@ -46,7 +46,7 @@ struct Checker {
         guard let item = items[key], (item.value, item.isMarked) == (found.value, found.isMarked) else {
             return report(.stale, "\(key) is \(found), not \(String(describing: items[key]))")
         }
-        // Each move can add the time that it takes.
+        // Each move can extend the expiry by the time that the move takes.
         if abs(item.expiry - found.expiry) > 30 { report(.wrongExpiry, "\(key) is \(found), not \(item)") }
     }
 

@@ -1,13 +1,13 @@
 import Bridge
 import ClusterCore
 
-/// Sends random requests while the world is busy, sometimes gives up on one, and checks that the replies fit.
+/// Sends random requests while the world is busy, sometimes abandons one, and checks that the replies match.
 final class SimulatedClient {
     private unowned let world: World
     private var wire: Wire?
     private var input: [UInt8] = []
     private var requestCount = 0
-    /// The last line of the reply that is due.
+    /// The expected last line of the outstanding reply.
     private var expected: String?
     /// The values of the sets in flight.
     private var values: [Int] = []

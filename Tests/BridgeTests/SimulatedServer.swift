@@ -2,7 +2,7 @@ import Bridge
 import ClusterCore
 import MemcacheProtocol
 
-/// The old server, or Henge behind a gateway. Simulated clients use other commands than the bridge, which tells them apart.
+/// The old server, or Henge behind a gateway. It tells simulated clients from the bridge by the commands that they use.
 final class SimulatedServer {
     var items: [String: Item] = [:]
     var clientAddresses: [String] = []
@@ -10,7 +10,7 @@ final class SimulatedServer {
     private(set) var faultEnd = Int.min / 2
     private var isPaused = false
     private var isCutOff = false
-    /// What happens when the fault ends.
+    /// Actions to run when the fault ends.
     private var deferred: [() -> Void] = []
     private unowned let world: World
 

@@ -4,7 +4,7 @@ import ClusterCore
 /// A simulated TCP connection of the bridge. Each direction keeps its order, with random delays and cuts.
 final class Wire {
     let connection: Connection
-    /// Gets what the bridge has sent, and when it did.
+    /// Receives the bytes that the bridge has sent, and the time of sending.
     var onBytes: ([UInt8], _ sentAt: Int) -> Void = { _, _ in }
     var onClose: () -> Void = {}
     private(set) var isClosed = false
@@ -17,7 +17,7 @@ final class Wire {
         self.world = world
     }
 
-    /// Takes the bridge's output. Returns whether the bridge has to hear of that.
+    /// Takes the bridge's output. Returns whether the bridge must be notified of the send.
     func flush() -> Bool {
         if connection.state == .closed { close() }
         guard !isClosed, !connection.output.isEmpty else { return false }
@@ -44,7 +44,7 @@ final class Wire {
         return atBridge
     }
 
-    /// Closes the peer's end, and returns when the bridge learns of it.
+    /// Closes the peer's end, and returns the time at which the bridge sees the close.
     func hangUp() -> Int {
         deliver(.endOfInput, [])
         return atBridge

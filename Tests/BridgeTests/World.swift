@@ -83,12 +83,12 @@ final class World: BridgeHost {
         return wire
     }
 
-    // MARK: - Excuses for a miss
+    // MARK: - Permitted misses
 
     /// A read goes on to the target when its move fails.
     func mayBeUnmoved(_ key: String) -> Bool { !isCalm && phase.source.flatMap { server($0).items[key] } != nil }
 
-    /// The bridge may flush the source for a client, and the old server after a crash if it was told to.
+    /// The bridge may flush the source for a client, and the old server after a crash if so configured.
     func noteOwnFlush(of flushed: SimulatedServer) {
         let isAfterCrash = configuration.flushesAfterCrash && flushed === old && !isCalm
         if isAfterCrash || phase.source.map(server) === flushed { checker.allowLoss(of: flushed.items.keys) }
@@ -193,7 +193,7 @@ final class World: BridgeHost {
 
     func log(_ event: BridgeEvent) {
         guard case .entered(let next) = event else { return }
-        // `finish` gives up what has not moved.
+        // `finish` discards the items that have not moved.
         if next.source == nil, let source = phase.source { checker.allowLoss(of: server(source).items.keys) }
         phases.append(next)
         burst()

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-// glibc's own names, for whoever replaces the public ones.
+// glibc's internal names, for code that replaces the public functions.
 extern void *__libc_malloc(size_t size);
 extern void *__libc_calloc(size_t count, size_t size);
 extern void *__libc_realloc(void *old, size_t size);
@@ -44,14 +44,14 @@ int posix_memalign(void **result, size_t alignment, size_t size) {
     return 0;
 }
 
-// The runtime's seam for instruments: it goes through these pointers once the flag is set.
+// The Swift runtime's hooks for Instruments: it calls through these pointers once the flag is set.
 extern bool _swift_enableSwizzlingOfAllocationAndRefCountingFunctions_forInstrumentsOnly;
 extern void *(*_swift_retain)(void *);
 extern void *(*_swift_retain_n)(void *, uint32_t);
 extern void (*_swift_release)(void *);
 extern void (*_swift_release_n)(void *, uint32_t);
 
-// Optimised code expects most registers to be as they were after a retain or release.
+// Optimised code expects a retain or release to preserve most registers.
 #define KEEPS_REGISTERS __attribute__((preserve_most))
 
 static void *(*retain)(void *);

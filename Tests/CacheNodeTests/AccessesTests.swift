@@ -10,7 +10,7 @@ import Testing
 @Suite struct AccessesTests {
     private let keys = Keys.all
 
-    /// The hashes in the hints that are under way to a node.
+    /// The hashes in the access hints in flight to a node.
     private func told(_ cluster: TestCluster, to index: Int) throws -> [[UInt64]] {
         try cluster.network.filter { $0.kind == .accesses && $0.to == index }.map { message in
             try message.bytes.withUnsafeBytes { raw in
@@ -43,7 +43,7 @@ import Testing
         cluster.request(0, .set, keys[1], "b")
         cluster.request(0, .get, keys[1])
         #expect(cluster.look(0) { $0.store.recordedAccessCount } == 1)
-        // The replica is gone, and with it everybody who could be told.
+        // The only replica is gone, so no node is left to send hints to.
         cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
         cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
         #expect(cluster.look(0) { !$0.store.recordsAccesses && $0.store.recordedAccessCount == 0 })
@@ -83,7 +83,7 @@ import Testing
         }
         #expect(counters(cluster, 0).accessesSent == 4)
         #expect(counters(cluster, 1).accessesReceived == 2)
-        // Nothing new was read: nothing is told.
+        // Without new reads, no hint is sent.
         cluster.pass(1000)
         cluster.advance(0)
         #expect(cluster.network.isEmpty)
@@ -160,7 +160,7 @@ import Testing
             AccessesFrame.append([KeyHash.hash(keys[0])], to: &buffer)
             try cluster.deliver(TestCluster.Message(from: sender, to: index, bytes: buffer.array()))
         }
-        // The primary itself, a replica that hears it from another replica, and a slice that nobody has.
+        // Hints are ignored by the primary, by a replica if another replica sent them, and for an unassigned slice.
         try hear(0, from: 1)
         try hear(1, from: 2)
         #expect(counters(cluster, 0).accessesIgnored == 1)
@@ -172,7 +172,7 @@ import Testing
         AccessesFrame.append([0, .max, 1 << 63], to: &buffer)
         try stranger.deliver(TestCluster.Message(from: 0, to: 1, bytes: buffer.array()))
         #expect(counters(stranger, 1).accessesIgnored == 3)
-        // From its primary, the replica takes it.
+        // The replica accepts a hint from its primary.
         try hear(1, from: 0)
         #expect(counters(cluster, 1).accessesReceived == 1)
         #expect(frequency(cluster, 1, keys[0]) == 1)
@@ -193,10 +193,10 @@ import Testing
         #expect(frequency(cluster, 1, keys[0]) == 1)
     }
 
-    // MARK: - What it is for
+    // MARK: - Hit ratio after a failover
 
-    /// Drives a stream through the primary of all its slices until much was evicted, promotes the replica, and has the rest
-    /// of the stream read from both as they are. Returns the share of the old primary's hits that the new one serves.
+    /// Sends a workload to the primary until much is evicted, promotes the replica, and looks up the rest of the
+    /// workload on both. Returns the share of the old primary's hits that the new one serves.
     private func shareAfterTakeover(withHints: Bool, exponent: Double, onceShare: Double) throws -> Double {
         let stream = ReadStream(keys: 32_000)
         let cluster = try stream.cluster(memoryBytes: (4 << 20) + (128 << 10))
@@ -221,7 +221,7 @@ import Testing
         var both = 0
         for _ in 0..<20_000 {
             let key = stream.keys[draws.next()]
-            // The old one serves no more, and has all that it had.
+            // The old primary no longer serves, but still has all its items.
             guard frequency(cluster, 0, key) != nil else { continue }
             old += 1
             if case .done(.hit, _) = cluster.request(1, .get, key) { both += 1 }
@@ -240,7 +240,7 @@ import Testing
     }
 }
 
-/// Keys of a part of all slices, and a cluster of two that has just these slices.
+/// Keys in a subset of the slices, and a two-node cluster that has only these slices.
 private struct ReadStream {
     let slices = Array(stride(from: 0, to: Slice.count, by: 8))
     let keys: [[UInt8]]
@@ -265,7 +265,7 @@ private struct ReadStream {
         return cluster
     }
 
-    /// Indices of keys: Zipf draws over the first of them, and among these a share that never come again.
+    /// Key indices: Zipf draws over the first `keys`, mixed with a share of keys that are used only once.
     struct Draws {
         private var cumulative: [Double] = []
         private let onceShare: Double

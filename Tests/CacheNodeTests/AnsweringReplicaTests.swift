@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// A replica that tells who asked the primary for a write, in the primary's place.
+/// A replica acknowledges a write to its coordinator, in place of the primary.
 @Suite struct AnsweringReplicaTests {
     private let keys = Keys.all
 
@@ -45,7 +45,7 @@ import Testing
         let cluster = try cluster()
         cluster.request(0, .set, keys[0], "a", from: 2)
         for entry in cluster.take(to: 1) { try cluster.deliver(entry) }
-        // What the replica has is said later, with something else.
+        // Hold back the replica's acknowledgement, which is normally sent later with other frames.
         let word = try #require(cluster.take(to: 0).first)
         #expect(cluster.request(0, .get, keys[0]) == .pending)
         #expect(cluster.request(0, .get, keys[0]) == .pending)
@@ -68,7 +68,7 @@ import Testing
         #expect(cluster.answers(1).isEmpty)
     }
 
-    /// Were it added earlier, it could take over without the write when the two others are gone.
+    /// If it were added earlier, it could become primary without the write after the other two fail.
     @Test(arguments: [false, true])
     func `a replica is added once it has what another may have answered`(isOff: Bool) throws {
         var configuration = ReplicationConfiguration()
@@ -77,7 +77,7 @@ import Testing
         cluster.request(0, .set, keys[1], "b")
         try cluster.run()
         cluster.offer([0, 1, 2])
-        // The third resyncs. Before it says that it has all, a write comes, which the second answers.
+        // The third node resyncs. Before it reports completion, a write arrives, which the second acknowledges.
         var resynced: [TestCluster.Message] = []
         while resynced.isEmpty {
             for message in cluster.take(to: 2) { try cluster.deliver(message) }

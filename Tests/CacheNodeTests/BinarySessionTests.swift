@@ -6,7 +6,7 @@ import Testing
 @testable import CacheNode
 
 @Suite struct BinarySessionTests {
-    /// An answer, taken apart.
+    /// A parsed response.
     private struct Answer: Equatable {
         var opcode: BinaryOpcode
         var status = BinaryStatus.success
@@ -50,7 +50,7 @@ import Testing
 
     private var store: [UInt8] { big(5 as UInt32, 0) }
 
-    /// Takes what the client has heard: the answers, and the CAS unique of each.
+    /// Takes the responses that the client has received, and the CAS unique of each.
     private func take(_ client: TestClient) -> (answers: [Answer], uniques: [UInt64]) {
         var bytes = client.session.output.array()[...]
         client.session.output.removeAll()

@@ -101,7 +101,7 @@ final class CacheAsideRig {
         settle()
     }
 
-    /// The key's value, read without a trace in the open misses of any test client.
+    /// Reads the key's value without affecting the open misses of any test client.
     func value(_ key: String = "u:1") -> String? {
         let lines = ask(client(address: 99), "mg \(key) v q\r\nmn\r\n").split(separator: "\r\n")
         return lines.count > 2 ? String(lines[1]) : nil
@@ -263,7 +263,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         rig.set(reader, "kept", key: "u:2")
         #expect(rig.value("u:2") == "kept")
         rig.ask(other, delete)
-        // Another connection's later miss does not vouch for it.
+        // A later miss on another connection does not make the write valid.
         rig.ask(other, get)
         #expect(rig.set(reader, "old") == stored)
         #expect(rig.value() == nil)
@@ -509,7 +509,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
 @Suite struct CacheAsideTablesTests {
     @Test func `the invalidations never deny one, and rarely doubt a refill of 20 ms at 50,000 a second`() {
         var random = Xoshiro256(seed: 71)
-        // The table of a node with 64 MiB.
+        // The table size of a node with 64 MiB.
         var table = Invalidations(slices: 1, bytesMax: 1 << 20)
         var open: [(hash: UInt64, stamp: UInt64, isRaced: Bool)] = []
         var (denied, dropped, unraced) = (0, 0, 0)
@@ -565,7 +565,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         var random = Xoshiro256(seed: 73)
         var table = MissTable(capacity: 64)
         var list: [(group: UInt64, connection: UInt32, bound: UInt64, isOpen: Bool)] = []
-        // Steps are longer than an eighth of the window, so no misses share an entry. A bound is its step.
+        // Steps are longer than an eighth of the window, so no misses share an entry. The step number is the bound.
         for step in 1...UInt64(5000) {
             table.advance(to: step * 130, windowMilliseconds: 1000)
             list.removeAll { (step - $0.bound) * 130 >= 1000 }

@@ -14,7 +14,7 @@ import Testing
         /// Three writes to another slice push older ones out of the list.
         case writeElsewhere
         case replicaLeaves
-        /// The replica takes over, whatever it lacks, and the old primary is away.
+        /// The replica becomes primary even if it lacks writes, and the old primary leaves.
         case failover
         case replicaReturns
     }
@@ -29,7 +29,7 @@ import Testing
         }
     }
 
-    /// Returns how many keys were repaired from the list; nil if a repair left the replica with other items.
+    /// Returns how many keys were repaired from the list; nil if the replica differs from the primary after a repair.
     private func play(_ steps: [Step], rules: ReplicationRules) -> Int? {
         var list = ChangedKeys(countMax: 4, rules: rules)
         var (head, otherHead) = (ChangedKeys.Head(), ChangedKeys.Head())

@@ -23,7 +23,7 @@ import Testing
         return cluster
     }
 
-    /// - Parameter whileReading: runs after each request of a part, once the primary's disk has delivered the records.
+    /// - Parameter whileReading: runs after each request for a part, once the primary's disk has read the records.
     private func resync(_ cluster: TestCluster, whileReading: () -> Void = {}) throws {
         for _ in 0..<30 where !cluster.recordProposals() {
             try cluster.pullOnce()

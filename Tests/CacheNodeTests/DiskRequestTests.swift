@@ -22,7 +22,7 @@ import Testing
             #expect(TestClient(primary).ask("ms a 2 F5 T100 E77\r\n10\r\n") == "HD\r\n")
         }
 
-        /// Delivers the requests and the responses that are under way, and returns the statuses of those.
+        /// Delivers the requests and responses in flight, and returns the statuses of the responses.
         @discardableResult
         func exchange() throws -> [ReplyStatus] {
             let front = client.worker

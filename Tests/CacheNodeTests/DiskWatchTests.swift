@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// When a disk counts as sick.
+/// When a disk counts as faulty.
 @Suite struct DiskWatchTests {
     /// - Parameter change: what happens in each half second.
     private func evidence(intervals: Int = 8, _ change: (Int, inout DiskWatch.Sample) -> Void) -> DiskEvidence {

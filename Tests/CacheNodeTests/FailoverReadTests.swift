@@ -28,7 +28,7 @@ import Testing
         return cluster
     }
 
-    /// Follows the replicas' directions from one of them, and returns each step.
+    /// Sends a read to one replica, follows its redirects, and returns each step.
     private func read(
         _ cluster: TestCluster,
         at first: Int,
@@ -108,7 +108,7 @@ import Testing
     func `a write that a joining replica may lack is not shown`(isOff: Bool) throws {
         let cluster = try cluster(3, inSync: 2, rules: isOff ? .without(\.failoverReadsSkipTentative) : .all)
         cluster.want([0, 1, 2])
-        // Until the primary has proposed the new replica. The log may add it at any later time.
+        // Run until the primary has proposed the new replica. The log may add it at any later time.
         for _ in 0..<10 where cluster.look(0, { $0.proposal(of: cluster.slice) }) == nil {
             for node in 0..<3 { cluster.advance(node) }
             var allowance = 1

@@ -14,7 +14,7 @@ import Testing
 
     private static let own = 0..<(Slice.count / 2)
 
-    /// A node that is the primary of half of the slices; two others serve the rest, one more than the other.
+    /// A node that is the primary of half of the slices; two others share the rest unevenly.
     private func worker() -> TestWorker {
         var others: [Int: PeerNumber] = [:]
         for slice in Self.own.upperBound..<Slice.count { others[slice] = PeerNumber(slice % 3 == 0 ? 2 : 3) }

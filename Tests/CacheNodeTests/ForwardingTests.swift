@@ -10,7 +10,7 @@ import Testing
     private let third = PeerNumber(3)
     private let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
 
-    /// A node that serves everything but the slice of `far`, which another node holds.
+    /// A node that serves every slice except that of `far`, which another node serves.
     private func worker(_ primary: PeerNumber? = PeerNumber(2), firstUse: UInt32 = 1) -> TestWorker {
         let worker = TestWorker(others: [slice: primary ?? .none], firstUse: firstUse)
         worker.connect(2)
@@ -139,7 +139,7 @@ import Testing
         }
     }
 
-    /// As under load after hours, when each number of a request has been used that often.
+    /// Starts near the limit of reuses of each request number, as after hours under load.
     @Test func `requests are answered however many there were`() throws {
         let worker = worker(firstUse: RequestTable<Int>.usesMax - 2)
         let client = TestClient(worker)
@@ -177,7 +177,7 @@ import Testing
         #expect(client.take() == "STORED\r\nEND\r\nVALUE far 0 1\r\nx\r\nEND\r\n")
     }
 
-    // MARK: - Nobody, or somebody else
+    // MARK: - No primary, or another primary
 
     @Test func `a key whose slice has no primary is a miss in time, and no error`() {
         let worker = worker(nil)
@@ -234,7 +234,7 @@ import Testing
         let second = try worker.takeForwarded()
         #expect(second.map(\.peer) == [third])
         #expect(second[0].id != first[0].id)
-        // Each says that the other has it: parked, and tried again a little later.
+        // Each node names the other as primary, so the request is parked and retried a little later.
         worker.respondNotPrimary(second[0], named: away)
         #expect(try worker.takeForwarded().isEmpty)
         worker.pass(2)
@@ -321,7 +321,7 @@ import Testing
         worker.connect(2)
         let second = try worker.takeForwarded()
         #expect(second.map(\.verb) == first.map(\.verb))
-        // The first answer comes after all.
+        // The response to the first attempt arrives late.
         worker.respond(first[0], .notStored)
         #expect(client.take() == "")
         worker.respond(second[0], status)
@@ -407,9 +407,9 @@ import Testing
         #expect(client.untaken == 0)
     }
 
-    // MARK: - For other nodes
+    // MARK: - Requests from other nodes
 
-    /// What a node answers to a request that another one forwarded.
+    /// Returns a node's response to a request that another node forwarded.
     private func serve(
         _ worker: TestWorker,
         _ verb: RequestFrame.Verb,
@@ -481,7 +481,7 @@ import Testing
         let again = try #require(try worker.takeForwarded(epoch: 12).first)
         #expect(again.peer == asked.peer)
         #expect(again.id != asked.id)
-        // Once more, and in the same epoch it would be no news.
+        // A second redirect with the same epoch has no new information, so the retry is delayed.
         worker.respond(again, .notPrimary, name.array(), number: 12)
         #expect(try worker.takeForwarded().isEmpty)
         worker.pass(2)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// What a node lets a gateway do.
+/// The operations that a node permits a gateway.
 @Suite final class GatewayLinkTests {
     private let node = TestWorker(clusterVersion: .second)
     private var feed = TopologyFeed()

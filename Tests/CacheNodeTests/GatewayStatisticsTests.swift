@@ -4,7 +4,7 @@ import Testing
 
 @testable import CacheNode
 
-/// What nodes and gateways count and log of each other.
+/// What nodes and gateways count and log about each other.
 @Suite struct GatewayStatisticsTests {
     @Test func `a request counts once, and a repeated or redirected one not at all`() throws {
         let (node, storeless) = (TestWorker(clusterVersion: .second), TestWorker(hasStore: false))

@@ -7,7 +7,7 @@ import Testing
 @Suite struct GatheringTests {
     private let far = Slice.index(of: KeyHash.hash(Array("far".utf8)))
 
-    /// Several clients of one worker, of which each has said something that stays where it is.
+    /// Several clients of one worker, whose input bytes stay at fixed addresses.
     private final class Crowd {
         let worker: TestWorker
         let clients: [TestClient]

@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Changes of primary, by the entries of the log.
+/// Changes of primary, driven by log entries.
 @Suite struct HandoffTests {
     private let keys = Keys.all
 
@@ -38,7 +38,7 @@ import Testing
         #expect(cluster.serves(0) && !cluster.serves(1))
         #expect(cluster.request(0, .set, keys[0], "b") == .elsewhere(.none))
         #expect(cluster.request(0, .get, keys[1]) == .done(.miss, []))
-        // It shows the write that is under way.
+        // This read would return the write in flight, so it waits.
         #expect(cluster.request(0, .get, keys[0]) == .pending)
         for message in entries { try cluster.deliver(message) }
         try cluster.run()
@@ -47,7 +47,7 @@ import Testing
         #expect(cluster.content(1) == cluster.content(0))
     }
 
-    /// The second node has taken over, and its offer to the first has been on its way for 300 ms.
+    /// The second node has become primary, and its offer to the first has been in flight for 300 ms.
     private func handOffToNodeWithStalledReplica() throws -> TestCluster {
         let cluster = try TestCluster.inSync(2)
         cluster.want([1, 0])
@@ -108,7 +108,7 @@ import Testing
     @Test func `a replica takes over once the last lease is over, and makes the others equal first`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")
-        // The second has the write, the third has not, and nobody was told of it.
+        // The second node has the write, the third does not, and the client has no acknowledgement.
         for message in cluster.take(to: 1) { try cluster.deliver(message) }
         _ = cluster.take(to: 0)
         _ = cluster.take(to: 2)
@@ -130,7 +130,7 @@ import Testing
         cluster.request(0, .set, keys[0], "never acknowledged")
         _ = cluster.take(to: 1)
         cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
-        // In the same millisecond, and as the first write after the same one.
+        // This write has the same millisecond and the same predecessor as the unacknowledged one.
         #expect(cluster.request(1, .set, keys[0], "acknowledged") == .done(.stored, []))
         cluster.begin(0, generation: 2)
         try cluster.settle([1, 0])
@@ -180,12 +180,12 @@ import Testing
         cluster.start([0])
         try cluster.run()
         cluster.want([0, 1])
-        /// Writes whose answers had to wait, in their order.
+        /// Writes whose replies had to wait, in order.
         var waited: [Int] = []
         var underWay: [TestCluster.Message] = []
         for number in 1...30 where cluster.table[cluster.slice].inSync.slots.count == 1 {
             if cluster.request(0, .set, keys[0], "\(number)") == .pending { waited.append(number) }
-            // The newest write is always under way.
+            // The newest write is always in flight.
             let newest = cluster.take(to: 1)
             for message in underWay { try cluster.deliver(message) }
             underWay = newest
@@ -206,7 +206,7 @@ import Testing
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
         cluster.offer([0, 1, 2])
-        // The offer, what it lacks, and all of that.
+        // Deliver the offer, the resync request and the resync data.
         for index in [2, 0, 2] { for message in cluster.take(to: index) { try cluster.deliver(message) } }
         let acknowledgement = cluster.take(to: 0)
         cluster.request(0, .set, keys[0], "b")
@@ -276,7 +276,7 @@ import Testing
         #expect(cluster.request(1, .get, keys[0]) == .done(.hit, Array("a".utf8)))
     }
 
-    /// To go on without it takes as long as to find out that a replica is late, and writes would wait.
+    /// Dropping it would take as long as detecting a late replica, and writes would wait meanwhile.
     @Test func `who stops is a replica of what it gave away until it has ended`() throws {
         let cluster = try TestCluster.inSync(2)
         cluster.want([0, 1])

@@ -5,7 +5,7 @@ import Testing
 @testable import CacheNode
 
 @Suite struct LargeClusterTests {
-    /// Slices go round the members. The node with the number `100 + n` is the next generation of node `n`.
+    /// Assigns slices round-robin. The node with the number `100 + n` is the next generation of node `n`.
     private func topology(_ version: UInt64, _ numbers: [UInt32], moved: [Int] = []) -> Topology {
         let peers = numbers.map {
             Topology.Peer(

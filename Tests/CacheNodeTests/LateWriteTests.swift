@@ -4,7 +4,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Writes that have waited, from their coordinator to their primary, at cluster version 3.
+/// Writes that are delayed between their coordinator and their primary, at cluster version 3.
 @Suite struct LateWriteTests {
     private final class Probe: ClosureProbe {
         func hasClientClosed(_ session: ClientSession) -> Bool { true }
@@ -23,7 +23,7 @@ import Testing
                 isForwarded
                 ? TestWorker(others: others, configuration: configuration, hasStore: false, clusterVersion: version)
                 : primary
-            // Both have the same generation here, so their first connections would count as one.
+            // Both nodes have the same generation here, so their first connections would count as one writer.
             for _ in 0..<20 { _ = ask("delete other\r\n") }
             coordinator.plane.closureProbe = probe
             coordinator.connect(2)
@@ -35,7 +35,7 @@ import Testing
             if coordinator !== primary { coordinator.pass(milliseconds) }
         }
 
-        /// Another client, at the primary.
+        /// Sends a request from another client, directly to the primary.
         func ask(_ text: String) -> String {
             let probe = primary.plane.closureProbe
             primary.plane.closureProbe = nil
@@ -51,7 +51,7 @@ import Testing
             return client
         }
 
-        /// The coordinator goes on, and finds these requests and the end of the connection. Returns the replies.
+        /// The coordinator resumes, and reads these requests and the connection's close. Returns the replies.
         func resume(_ client: TestClient, _ text: String, wasFrozen: Bool = false) throws -> String {
             coordinator.plane.noteStall(now: coordinator.now.instant, wasFrozen: wasFrozen)
             client.send(text)

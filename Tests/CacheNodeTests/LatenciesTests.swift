@@ -18,7 +18,7 @@ import Testing
         var latencies = Latencies()
         for _ in 0..<3 { latencies.take(isRead: true) }
         latencies.take(isRead: false)
-        // One of the reads has to be asked for elsewhere.
+        // One of the reads is forwarded.
         latencies.take(isRead: true, isLater: true)
         latencies.endTurn(nanoseconds: 60_000)
         latencies.endTurn(nanoseconds: 1)

@@ -2,9 +2,9 @@ import CacheNode
 import ClusterCore
 import Testing
 
-/// When frames to other nodes wait for the next turn.
+/// When frames to other nodes are held back until the next event-loop iteration.
 @Suite struct LinkCorkTests {
-    /// What becomes of frames in turns that follow each other, with so many events each, and a quarter of the limit long.
+    /// The decisions for consecutive iterations with these event counts. Each iteration lasts a quarter of the limit.
     private func decisions(_ eventCounts: [Int], bytes: Int = 100) -> [LinkCork.CorkDecision] {
         var cork = LinkCork()
         func begin(_ turn: Int) -> Instant { Instant(nanoseconds: UInt64(turn) * LinkCork.nanosecondsMax / 4) }

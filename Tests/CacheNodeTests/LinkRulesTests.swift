@@ -4,7 +4,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Whom a thread calls, which of two connections counts, and what the end of one means.
+/// Which peers a thread connects to, which of two connections is kept, and what happens when one closes.
 @Suite struct LinkRulesTests {
     private static let start = Instant(nanoseconds: 1_000_000_000)
 
@@ -51,7 +51,7 @@ import Testing
         )
     }
 
-    /// A thread of member 1 that has called the others, each as link 10 times its number.
+    /// A thread of member 1 that has connected to the others. Each link id is 10 times the member's number.
     private func calling(_ numbers: [UInt32]) -> LinkRules {
         var rules = LinkRules(clusterName: "c")
         _ = rules.adopt(topology([1] + numbers), now: at(0))
@@ -68,7 +68,7 @@ import Testing
         return rules
     }
 
-    /// Takes a connection that is not to be shared; those that it displaces.
+    /// Accepts an unshared connection, and returns the connections that it displaces.
     @discardableResult
     private func accept(_ rules: inout LinkRules, from number: UInt32, caller: UInt8, as link: UInt32) -> [UInt32]? {
         var said = hello(number)
@@ -212,7 +212,7 @@ import Testing
         #expect(!areOutdated(began: 100, now: 101, leaseUntil: 50), "without a lease nothing was answered but that")
         #expect(!areOutdated(began: 100, now: 110, leaseUntil: 50, permittedUntil: 111))
         #expect(areOutdated(began: 100, now: 111, leaseUntil: 900, permittedUntil: 111))
-        // It may have had one that was given back meanwhile.
+        // After a pause this long, the node may have held a lease and given it up meanwhile.
         #expect(areOutdated(began: 100, now: 100 + LinkRules.pauseMilliseconds, leaseUntil: 0))
     }
 }
@@ -220,7 +220,7 @@ import Testing
 // MARK: - Paired workers
 
 extension LinkRulesTests {
-    /// A worker of member 1 or 2, which does with connections to the other what a shell does. Both number them alike.
+    /// A worker of member 1 or 2 that manages its connections to the other as the shell does. Both use the same ids.
     private struct Side {
         var rules = LinkRules(clusterName: "c")
         var own: Hello
@@ -235,7 +235,7 @@ extension LinkRulesTests {
             return rules.reached(link, own: own)
         }
 
-        /// The greeting; nil where the call is refused.
+        /// Returns the greeting, or nil if the connection is refused.
         mutating func take(_ hello: Hello, as link: UInt32) -> Hello? {
             guard let earlier = rules.displaced(by: hello, from: other, own: own) else { return nil }
             for number in earlier { end(number) }

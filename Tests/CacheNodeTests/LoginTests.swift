@@ -6,7 +6,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Who clients are, and what of the cache is theirs.
+/// Authentication, tenants and permissions of clients.
 @Suite struct LoginTests {
     private static let users = """
         shop shop read,write,flush,list -
@@ -29,14 +29,14 @@ import Testing
         return client
     }
 
-    /// A client that is let in as that user.
+    /// A client that is logged in as that user.
     private func client(_ name: String, of worker: TestWorker) -> TestClient {
         let client = connect(worker)
         worker.plane.open(client.session, certificate: name)
         return client
     }
 
-    /// Does what clients wait for; the password of all is `secret`.
+    /// Runs the background jobs that clients wait for. Every user's password is `secret`.
     private func answerJobs(_ worker: TestWorker) {
         for job in worker.plane.takeJobs() {
             switch job {
@@ -100,11 +100,11 @@ import Testing
         let worker = try worker(Self.users + "\ndefault - read -")
         let visitor = connect(worker)
         #expect(visitor.ask("get a\r\nset a 0 0 1\r\nx\r\n") == "END\r\nNOT_STORED\r\n")
-        // Behind the first line it is a store as any other.
+        // After the first line, it is an ordinary set.
         #expect(visitor.ask("set x 0 0 11\r\nshop secret\r\n") == "NOT_STORED\r\n")
         #expect(ask(connect(worker), "set x 0 0 11\r\nshop secret\r\nset a 0 0 1\r\nx\r\n") == "STORED\r\nSTORED\r\n")
         #expect(ask(connect(worker), "set x 0 0 12\r\nhello secret\r\n") == "NOT_STORED\r\n")
-        // Who fails to log in is not let in as somebody else.
+        // A client whose login fails does not fall back to the default user.
         let failed = connect(worker)
         #expect(ask(failed, "set x 0 0 10\r\nshop wrong\r\n") == "CLIENT_ERROR authentication failure\r\n")
         #expect(ask(failed, "get a\r\n") == refusal)
@@ -189,7 +189,7 @@ import Testing
             #expect(client.ask("get a\r\n") == "VALUE a 0 4\r\n\(value)\r\nEND\r\n")
             #expect(client.ask("mg a k v\r\nme missing\r\n") == "VA 4 ka\r\n\(value)\r\nEN\r\n")
         }
-        // A binary client may say any bytes, a tenant's prefix among them.
+        // A binary key may contain any bytes, including a tenant's prefix.
         let prefix = StoredKey.prefix(of: StoredKey.number(ofTenant: "shop"))
         var raw = packet(.get, "123456")
         raw.replaceSubrange(BinaryHeader.byteCount..., with: prefix + Array("a".utf8))
@@ -213,7 +213,7 @@ import Testing
                 #expect(client.ask("get a\r\n") == expected, "\(other) after \(index)")
             }
         }
-        // What comes after a flush stays.
+        // Items written after a flush are kept.
         #expect(clients[0].ask("set a 0 0 1\r\ny\r\nget a\r\n") == "STORED\r\nVALUE a 0 1\r\ny\r\nEND\r\n")
     }
 
@@ -236,7 +236,7 @@ import Testing
         #expect(shop.ask("delete shopkey\r\nstats\r\n").contains("STAT curr_items 1\r\n"))
     }
 
-    // MARK: - Rights
+    // MARK: - Permissions
 
     @Test func `without the right to write nothing is stored, without that to read all is missing`() throws {
         let worker = try worker()

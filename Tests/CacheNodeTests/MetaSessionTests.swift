@@ -5,7 +5,7 @@ import Testing
 @testable import CacheNode
 
 @Suite struct MetaSessionTests {
-    /// What a client says, and what memcached answers.
+    /// Requests, and memcached's replies to them.
     private static let conversation: [(says: String, hears: String)] = [
         ("mg a v\r\n", "EN\r\n"),
         ("mg a v q\r\nmn\r\n", "MN\r\n"),
@@ -26,7 +26,7 @@ import Testing
         ("ma a\r\n", "CLIENT_ERROR cannot increment or decrement non-numeric value\r\n"),
         ("md n q\r\nmd n q\r\nmd n\r\n", "NF\r\nNF\r\n"),
         ("md a C1 k\r\n", "EX ka\r\n"),
-        // A value that holds commands is a value.
+        // Commands inside a value are not executed.
         ("ms a 9\r\nflush_all\r\nmg a v\r\n", "HD\r\nVA 9\r\nflush_all\r\n"),
         ("ms a2V5 1 b\r\nx\r\nmg key v k\r\n", "HD\r\nVA 1 ka2V5 b\r\nx\r\n"),
         ("get key\r\n", "VALUE key 0 1\r\nx\r\nEND\r\n"),
@@ -58,11 +58,11 @@ import Testing
         for client in clients[1...] { #expect(client.ask("mg k v N30\r\n") == "VA 0 Z\r\n\r\n") }
         #expect(clients[0].ask("ms k 1 T60\r\nx\r\n") == "HD\r\n")
         #expect(clients[1].ask("mg k v\r\n") == "VA 1\r\nx\r\n")
-        // Invalidated, the value is served on while one makes it anew.
+        // After an invalidation, the stale value is still served while one client recomputes it.
         #expect(clients[2].ask("md k I T20\r\n") == "HD\r\n")
         #expect(clients[3].ask("mg k v\r\n") == "VA 1 X W\r\nx\r\n")
         #expect(clients[4].ask("mg k v t\r\n") == "VA 1 t20 Z X\r\nx\r\n")
-        // So it is shortly before it expires.
+        // The same happens shortly before the item expires.
         #expect(clients[0].ask("ms k 1 T60\r\ny\r\n") == "HD\r\n")
         worker.pass(40_000)
         #expect(clients[1].ask("mg k v R10\r\n") == "VA 1\r\ny\r\n")

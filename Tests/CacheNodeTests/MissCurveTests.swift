@@ -72,7 +72,7 @@ import Testing
             return rig.run(seconds: 60, ttl: ttl, deleteShare: deleteShare)
         }
         #expect(real[3] > real[0] + 0.04)
-        // So small a store has only 1,300 sampled items.
+        // A store this small has only 1,300 sampled items.
         #expect(zip(predicted, real).allSatisfy { abs($0 - $1) < 0.015 }, "\(predicted) for \(real)")
     }
 

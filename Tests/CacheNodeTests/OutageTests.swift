@@ -42,7 +42,7 @@ import Testing
             }
         }
 
-        /// Lets the fault last until it is an outage.
+        /// Keeps the fault active until it counts as an outage.
         func begin(_ fault: Fault = .brokenLink) throws {
             self.fault = fault
             if fault == .noLease { node.turn.context.leaseUntil = node.now.instant }
@@ -55,7 +55,7 @@ import Testing
             try pass(400)
         }
 
-        /// No topology says that it has ended.
+        /// Ends the fault without publishing a new topology.
         func heal() throws {
             if fault.take() == .brokenLink { for worker in workers { worker.connect(2) } }
             node.turn.context.leaseUntil = .distantFuture

@@ -16,7 +16,7 @@ import Testing
         return try TestCluster.inSync(2, configuration: configuration)
     }
 
-    /// Queues writes, and lets the replica apply one every 50 ms. Returns when the primary proposed to remove it.
+    /// Queues writes, of which the replica applies one every 50 ms. Returns the time until its removal is proposed.
     private func millisecondsUntilRemoval(writes: Int, applied: Int) throws -> Int? {
         let cluster = try cluster()
         for _ in 0..<writes { cluster.request(0, .set, keys[0], "a") }

@@ -28,7 +28,7 @@ import Testing
         var statistics: BufferStatistics { worker.plane.bufferStatistics(worker.turn) }
         var isIdle: Bool { worker.plane.requestCount == 0 && statistics.pendingLookupBytes == 0 }
 
-        /// Completes the one read that is under way. Unless `isReady`, the item has another record by then.
+        /// Completes the one read in flight. Unless `isReady`, the item has another record by then.
         func wake(isReady: Bool = true) {
             if !isReady { replace(with: "old") }
             #expect(worker.finishDiskReads() == 1)

@@ -6,7 +6,7 @@ import Testing
 @testable import CacheNode
 
 @Suite struct PendingRepliesTests {
-    /// A primary's slice with one in-sync replica, and replies that have room for two.
+    /// A primary's slice with one in-sync replica, and room for two pending replies.
     private final class Fixture {
         var replies: PendingReplies
         var state: SliceState

@@ -59,7 +59,7 @@ extension TestCluster {
         return cluster
     }
 
-    /// Returns the number of parts of the resync. The comparison, which could hide its faults, does not run.
+    /// Returns the number of parts of the resync. The comparison does not run, because it could hide resync bugs.
     private func finish(_ cluster: TestCluster) throws -> Int {
         var parts = 0
         while parts < 100, !cluster.look(1, { $0.isEqual(cluster.slice) }), try cluster.pullOnce() { parts += 1 }
@@ -109,7 +109,7 @@ extension TestCluster {
         let cluster = try abandoned(configuration)
         for key in keys.prefix(2) { cluster.request(0, .delete, key) }
         cluster.request(0, .set, keys[2], "new")
-        // Evicted on the primary, so that no tombstone tells of it.
+        // The primary evicts the key, which leaves no tombstone.
         cluster.change(0) { shard, _ in shard.store.remove(hash: KeyHash.hash(keys[0])) }
         try cluster.offerAgain()
         #expect(try finish(cluster) >= 1 + keys.count / 3)

@@ -8,7 +8,7 @@ import Testing
     func `no change is overlooked, and none is invented while the list is complete`(countMax: Int, seed: UInt64) {
         var random = Xoshiro256(seed: seed)
         var list = RecentWrites(slices: 2, countMax: countMax)
-        // Across the point at which the entries' times wrap around.
+        // Start just before the entries' times wrap around.
         var now = UInt64(UInt32.max) - 500
         var writes: [(key: UInt64, writer: UInt32, time: UInt64)] = []
         for _ in 0..<500 {

@@ -4,11 +4,11 @@ import Testing
 
 @testable import CacheNode
 
-/// Writes that another node asks for again, since the first answer was lost.
+/// Writes that another node retries because the first response was lost.
 @Suite struct RepeatedRequestTests {
     private let key = Keys.all[0]
 
-    /// The last answer that a node gave late.
+    /// A node's last deferred reply.
     private func last(_ cluster: TestCluster, _ index: Int) -> ReplyHead? {
         cluster.nodes[index].completions.last?.reply.head
     }

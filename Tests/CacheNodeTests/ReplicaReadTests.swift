@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// Reads that a replica answers in the primary's place.
+/// Reads that a replica serves in place of the primary.
 @Suite struct ReplicaReadTests {
     private let keys = Keys.all
     private let primary = Result.elsewhere(PeerNumber(1))
@@ -24,7 +24,8 @@ import Testing
         return cluster
     }
 
-    /// A replica asks for leave to answer; whether it gets it. `appliedIndex`: up to where it knows the log; nil: all.
+    /// A replica requests a read permit; returns whether it gets one. `appliedIndex` is the last log entry that it has
+    /// applied; nil means all.
     @discardableResult
     private func permit(_ cluster: TestCluster, to replica: Int = 1, appliedIndex: UInt64? = nil) -> Bool {
         let now = cluster.now
@@ -58,7 +59,7 @@ import Testing
         #expect(cluster.request(1, .touch, keys[0]) == primary)
         cluster.pass(199)
         #expect(read(cluster) == hit("a"))
-        // What is left is for a turn that takes long.
+        // The rest of the permit is a margin for a slow event-loop iteration.
         cluster.pass(1)
         #expect(read(cluster) == primary)
     }
@@ -124,7 +125,7 @@ import Testing
         #expect(read(cluster) == hit("a"))
     }
 
-    /// Before that the primary did not wait for this replica, or did not serve the slice.
+    /// Before the current stream began, the primary did not wait for this replica, or did not serve the slice.
     @Test func `a permit counts for what was followed when it was asked for`() throws {
         let cluster = try cluster()
         permit(cluster)
@@ -153,7 +154,7 @@ import Testing
         #expect(isGiven())
     }
 
-    /// Else the replica would tell the older value after somebody was told the newer one.
+    /// Otherwise the replica could return the older value after a client has seen the newer one.
     @Test(arguments: [false, true])
     func `nothing is answered without a replica that may still answer`(isOff: Bool) throws {
         let cluster = try cluster(rules: isOff ? .without(\.awaitsReadPermits) : .all)
@@ -202,7 +203,7 @@ import Testing
         #expect(read(cluster, 2) == primary)
     }
 
-    /// It would go on to answer what its primary does not tell it any more.
+    /// Otherwise a dropped replica would keep serving reads although it no longer receives writes.
     @Test(arguments: [false, true])
     func `who does not know the log gets no permit`(isOff: Bool) throws {
         let cluster = try cluster(rules: isOff ? .without(\.readPermitsNeedLog) : .all)
@@ -224,7 +225,7 @@ import Testing
         #expect(read(cluster) == (isOff ? hit("a") : primary))
     }
 
-    /// Who served before may have let others answer, and its permits outlive it.
+    /// The previous primary may have granted read permits, which outlast it.
     @Test func `who begins without a replica waits for its permits`() throws {
         let cluster = try cluster(3)
         cluster.deaf = 2

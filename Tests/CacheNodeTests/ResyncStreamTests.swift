@@ -7,7 +7,7 @@ import Testing
 @Suite struct ResyncStreamTests {
     private let keys = Keys.all
 
-    /// The items and the mere hashes in the snapshots under way to a node.
+    /// Counts the full items and the bare hashes in the snapshots in flight to a node.
     private func snapshot(_ cluster: TestCluster) throws -> (items: Int, hashes: Int) {
         var counts = (items: 0, hashes: 0)
         for message in cluster.network where message.entry?.kind == .snapshot {
@@ -38,7 +38,7 @@ import Testing
             let version = try #require(UInt64(text.split(separator: "@")[1]))
             cluster.plant(1, keys[index], "new\(index)", version: version)
         }
-        // Above what the primary began with: no flush takes them.
+        // These versions are above the primary's initial one, so no flush removes the items.
         let later = cluster.now.unixMilliseconds << 16 + 1
         cluster.plant(1, keys[3], "old", version: later)
         cluster.plant(1, keys[8], "deleted", version: later)
@@ -177,7 +177,7 @@ import Testing
         for message in again { try cluster.deliver(message) }
         try cluster.settle([0, 1])
         #expect(cluster.isInSync(1))
-        // A connection that was given up may bring its last frames after those of the next one.
+        // An abandoned connection may deliver its last frames after those of its replacement.
         try cluster.deliver(offer)
         try cluster.run()
         #expect(cluster.isInSync(1))

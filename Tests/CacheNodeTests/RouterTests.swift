@@ -7,7 +7,7 @@ import Testing
 
 /// A router without shards and without sessions, in front of a node that has every slice.
 @Suite struct RouterTests {
-    /// Writes down the results of numbered requests.
+    /// Records the results of numbered requests.
     private struct Recorder: RouterDelegate {
         typealias Caller = Int
         typealias Details = Int
@@ -101,7 +101,7 @@ import Testing
 
         func flush() { router.flush("flush", tenant: nil, exptime: 0, &recorder, &turn) }
 
-        /// Carries requests to the node and its responses back; returns the new results.
+        /// Delivers requests to the node and its responses back; returns the new results.
         func exchange() throws -> [String] {
             for body in try node.serveRequests(of: &turn) {
                 try body.withUnsafeBytes {

@@ -5,9 +5,9 @@ import Testing
 
 @testable import CacheNode
 
-/// Large values that leave from the store, a disk record or another node's response.
+/// Large values that are sent straight from the store, a disk record or another node's response.
 @Suite struct SentValueTests {
-    /// A socket that takes so many bytes at once.
+    /// A socket that accepts a limited number of bytes at once.
     private final class Sink: ValueSender {
         var taken: [UInt8] = []
         var room: Int
@@ -56,7 +56,7 @@ import Testing
 
     private static let binaryGet: [UInt8] = [0x80, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 3] + repeatElement(0, count: 12)
 
-    /// Each with whether its first reply has the other node's value.
+    /// Requests, each with whether its first reply contains the other node's value.
     private static let forwarded: [(bytes: [UInt8], isSent: Bool)] =
         [
             ("get far", true), ("gats 0 far", true), ("get far far", true), ("get far large", true),
@@ -105,7 +105,7 @@ import Testing
         #expect(isWhole)
     }
 
-    /// It may come from a replica, whose read permit is checked only at the end of the event-loop iteration.
+    /// The earlier reply may come from a replica, whose read permit is checked only at the end of the iteration.
     @Test func `an earlier reply does not leave with a large value`() {
         let sink = Sink(room: .max)
         let rest = client(sink).ask("get small large\r\n")

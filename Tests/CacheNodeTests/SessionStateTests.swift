@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// A conversation goes on in another data plane from its exported state.
+/// A session continues in another data plane from its exported state.
 @Suite struct SessionStateTests {
     private func worker() throws -> TestWorker {
         var configuration = DataPlaneConfiguration()

@@ -6,7 +6,7 @@ import Testing
 @testable import CacheNode
 
 @Suite struct SessionTests {
-    /// What a client says, and what memcached answers.
+    /// Requests, and memcached's replies to them.
     private static let conversation: [(says: String, hears: String)] = [
         ("get a\r\n", "END\r\n"),
         ("set a 5 0 3\r\none\r\n", "STORED\r\n"),
@@ -54,7 +54,7 @@ import Testing
     }
 
     @Test func `where the bytes are split makes no difference`() {
-        // The conversation leaves nothing behind, so that one worker serves all.
+        // The conversation leaves no items behind, so one worker can be reused for all splits.
         let worker = TestWorker()
         let bytes = Array(says.utf8)
         for split in 0...bytes.count {
@@ -118,7 +118,7 @@ import Testing
         #expect(answers == asked * ("VALUE a 0 100000\r\n\r\nEND\r\n".count + 100_000))
     }
 
-    /// Gives a session bytes once; how many it took.
+    /// Passes bytes to a session once, and returns how many it consumed.
     private func receive(_ text: String, _ client: TestClient) -> Int {
         Array(text.utf8).withUnsafeBytes {
             client.worker.plane.receive($0, session: client.session, &client.worker.turn)
@@ -206,7 +206,7 @@ import Testing
         session.fill(places[1]) { $0.append(1) }
         session.fill(places[3]) { _ in }
         session.fill(places[0]) { $0.append(0) }
-        // The first answers have left, and the room that they had is given back.
+        // The first replies have been sent, and their space is released.
         #expect(
             session.storage.pointee.replies.places.allSatisfy { $0.end <= session.storage.pointee.replies.held.count }
         )

@@ -72,7 +72,7 @@ import Testing
         cluster.request(0, .set, keys[1], "old")
         try cluster.run()
         cluster.nodes[0].completions = []
-        // Were the primary lost now, neither would ever have been.
+        // If the primary failed now, both of these writes would be lost.
         cluster.request(0, .set, keys[0], "new")
         cluster.request(0, .delete, keys[1])
         let verbs: [(RequestFrame.Verb, [UInt8], ReplyStatus)] = [
@@ -80,7 +80,7 @@ import Testing
             (.get, keys[1], .miss), (.replace, keys[1], .notStored), (.touch, keys[1], .notFound),
         ]
         for (verb, key, _) in verbs { #expect(cluster.request(0, verb, key, "x") == .pending, "\(verb)") }
-        // What shows neither need not wait.
+        // A read that depends on neither write does not wait.
         #expect(cluster.request(0, .get, keys[2]) == .done(.miss, []))
         #expect(cluster.answers(0).isEmpty)
         try cluster.run()
@@ -119,14 +119,14 @@ import Testing
         #expect(cluster.request(0, .set, keys[0], "a") == .pending)
         #expect(cluster.request(0, .set, keys[1], "a") == .pending)
         #expect(cluster.request(0, .set, keys[2], "a") == .later)
-        // A read that would have to wait for one of them is none the better.
+        // A read that would have to wait for one of them is refused too.
         #expect(cluster.request(0, .get, keys[0]) == .later)
         #expect(cluster.request(0, .get, keys[2]) == .done(.miss, []))
         try cluster.run()
         #expect(cluster.request(0, .set, keys[2], "a") == .pending)
     }
 
-    // MARK: - What travels
+    // MARK: - What is replicated
 
     @Test func `the delete of an absent key is replicated`() throws {
         let cluster = try TestCluster.inSync(2)
@@ -369,7 +369,7 @@ import Testing
         #expect(cluster.content(1).isEmpty)
     }
 
-    /// It may come from a branch of the log that was left, in which another node has the slice in an epoch of that number.
+    /// The offer may come from an abandoned fork of the log, in which another node is primary in the same epoch.
     @Test func `an offer of the slice's epoch counts from its primary alone`() throws {
         let cluster = TestCluster(3)
         cluster.start([0, 1, 2])
@@ -392,7 +392,7 @@ import Testing
         #expect(cluster.isInSync(1))
     }
 
-    // MARK: - Who is waited for no longer
+    // MARK: - Dropping replicas
 
     @Test func `a replica that is late is dropped by the log, and only then writes go on without it`() throws {
         let cluster = try TestCluster.inSync(3)
@@ -409,7 +409,7 @@ import Testing
         #expect(cluster.recordProposals())
         #expect(cluster.answers(0) == [.stored])
         #expect(cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)])
-        // Its stream goes on: it is a replica again as soon as it has caught up, without a resync.
+        // Its stream continues, so it is in sync again as soon as it has caught up, without a resync.
         for message in lost { try cluster.deliver(message) }
         try cluster.run()
         cluster.pass(300)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import CacheNode
 
-/// What became of a request, with bytes of its own.
+/// The result of a request, with a copy of its bytes.
 enum Result: Equatable {
     case done(ReplyStatus, [UInt8])
     case pending
@@ -15,7 +15,7 @@ enum Result: Equatable {
     case later
 }
 
-/// Keys of one slice, found by trying.
+/// Keys of one slice, found by brute force.
 enum Keys {
     /// The slice that most tests are about.
     static let slice = Slice.index(of: KeyHash.hash(Array("key0".utf8)))
@@ -33,7 +33,7 @@ enum Keys {
     }()
 }
 
-/// One shard of a node that talks to others through bytes.
+/// One shard of a node, which exchanges encoded frames with other nodes.
 final class TestNode {
     let number: PeerNumber
     var nodeGeneration: NodeGeneration
@@ -42,7 +42,7 @@ final class TestNode {
     var diskWork: DiskWork?
     var unreachable: PeerNumber?
     var isStopping = false
-    /// `TestCluster` sets its moment before each call.
+    /// `TestCluster` sets its time before each call.
     var turn = Turn(Context(now: TestCluster.start, leaseUntil: .distantFuture))
     var completions: [Turn.Completion] = []
     var signals: [ReplicationSignal] = []
@@ -62,8 +62,8 @@ final class TestNode {
     }
 }
 
-/// A few shards, the frames between them, which the test delivers as it likes, and a cluster log of its own, of which all
-/// hear at once but who is `deaf`.
+/// A few shards, the frames between them, which the test delivers in any order, and a cluster log. All nodes except
+/// `deaf` apply each log entry at once.
 final class TestCluster {
     struct Message {
         var from: Int
@@ -83,12 +83,12 @@ final class TestCluster {
     }
 
     var nodes: [TestNode] = []
-    /// Frames under way, in the order in which they were sent.
+    /// Frames in flight, in the order in which they were sent.
     var network: [Message] = []
     static let start = Now(instant: Instant(nanoseconds: 1 << 40), unixMilliseconds: 1_800_000_000_000)
     var now = TestCluster.start
     var leaseUntil = Instant.distantFuture
-    /// A node that hears no more of the log.
+    /// A node that no longer receives log entries.
     var deaf: Int?
     private(set) var table = SliceTable()
     let slice = Keys.slice
@@ -115,7 +115,7 @@ final class TestCluster {
         }
     }
 
-    /// `count` nodes; the first serves the slice, the others have replicas that follow.
+    /// `count` nodes; the first is the slice's primary, and the others are in-sync replicas.
     static func inSync(
         _ count: Int,
         configuration: ReplicationConfiguration = ReplicationConfiguration(),
@@ -146,7 +146,7 @@ final class TestCluster {
         }
     }
 
-    /// A node goes on in another generation, with what it has.
+    /// Moves a node to another generation. It keeps its items.
     func begin(_ index: Int, generation: UInt64) {
         let node = nodes[index]
         node.nodeGeneration.generation = generation
@@ -154,13 +154,13 @@ final class TestCluster {
         record(.begin(node.nodeGeneration))
     }
 
-    /// Slices begin with nothing at those nodes; the first is to serve them.
+    /// Starts empty slices on those nodes, with the first as primary.
     func start(_ owners: [Int], _ slices: [Int] = [Keys.slice]) {
         let nodeGenerations = owners.map { nodes[$0].nodeGeneration }
         record(.startEmpty(slices.map { SliceAssignment($0..<($0 + 1), to: nodeGenerations) }, knownIndex: .max))
     }
 
-    /// Records what nodes want; whether there was anything.
+    /// Commits the nodes' proposals, and returns whether there were any.
     @discardableResult
     func recordProposals() -> Bool {
         var found = false
@@ -192,7 +192,7 @@ final class TestCluster {
         now.unixMilliseconds += milliseconds
     }
 
-    /// Tells a node whether it reaches another.
+    /// Sets whether a node can reach another.
     func setPeer(_ node: TestNode, _ other: TestNode, isReachable: Bool? = nil) {
         if let isReachable { node.unreachable = isReachable ? nil : other.number }
         let slot = table.slot(of: other.nodeGeneration)
@@ -210,14 +210,14 @@ final class TestCluster {
         }
     }
 
-    /// A node is about to end, and all know it.
+    /// Marks a node as stopping, and notifies all nodes.
     func stop(_ index: Int) {
         nodes[index].isStopping = true
         change(index) { shard, _ in shard.stop() }
         for node in nodes where node !== nodes[index] { setPeer(node, nodes[index]) }
     }
 
-    /// Changes a shard; what it sends is under way then.
+    /// Changes a shard, and adds the frames that it sends to `network`.
     @discardableResult
     func change<Value>(_ index: Int, _ body: (inout ShardPlane, inout Turn) -> Value) -> Value {
         let node = nodes[index]
@@ -263,11 +263,11 @@ final class TestCluster {
         collect(message.to)
     }
 
-    /// Delivers everything, and what follows from it.
+    /// Delivers all frames, including those that are sent in response.
     func run() throws {
         var count = 0
         while !network.isEmpty {
-            // What follows comes behind everything that is under way.
+            // New frames queue behind all that are already in flight.
             let list = network
             network = []
             for message in list { try deliver(message) }
@@ -276,7 +276,7 @@ final class TestCluster {
         }
     }
 
-    /// Takes what is under way to a node, undelivered.
+    /// Removes and returns the frames in flight to a node.
     func take(to index: Int) -> [Message] {
         let taken = network.filter { $0.to == index }
         network.removeAll { $0.to == index }
@@ -306,7 +306,7 @@ final class TestCluster {
         )
     }
 
-    /// The ring wants the slice at those nodes, whoever should serve it first.
+    /// Sets the slice's desired placement, with the preferred primary first.
     func want(_ owners: [Int]) {
         for index in nodes.indices {
             let topology = topology(index, desired: owners)
@@ -314,13 +314,13 @@ final class TestCluster {
         }
     }
 
-    /// The ring wants the slice at those nodes, and its primary has heard of it.
+    /// Sets the slice's desired placement, and lets its primary act on it.
     func offer(_ owners: [Int]) {
         want(owners)
         advance(0)
     }
 
-    /// Goes on until nothing is under way and nobody wants anything.
+    /// Runs until no frames are in flight and no node has a proposal.
     func settle(_ owners: [Int]) throws {
         want(owners)
         for _ in 0..<20 {
@@ -332,7 +332,7 @@ final class TestCluster {
         Issue.record("the nodes change their minds for ever")
     }
 
-    /// The clock's turn; who was late for the node.
+    /// Runs a node's timers, and returns the replicas that it found late.
     @discardableResult
     func advance(_ index: Int) -> Set<PeerNumber> {
         change(index) {
@@ -353,14 +353,14 @@ final class TestCluster {
         collect(index)
     }
 
-    /// Two turns, as the control thread has them: who was late in the first one counts as late in the second.
+    /// Advances twice, as the control thread does: replicas found late the first time count as late the second time.
     func advanceTwice(_ index: Int) {
         let late = advance(index)
         change(index) { shard, _ in for peer in late { shard.noteLate(peer, now: now.instant) } }
         advance(index)
     }
 
-    /// A client's request to a node, or one that came by another.
+    /// Executes a request on a node, from a client or forwarded by another node.
     @discardableResult
     func request(
         _ index: Int,
@@ -427,9 +427,9 @@ final class TestCluster {
         }
     }
 
-    // MARK: - Looking
+    // MARK: - Inspection
 
-    /// What a node's store has of the slice: key and value, by version; tombstones are left out.
+    /// The slice's items in a node's store, as key to value and version, without tombstones.
     func content(_ index: Int) -> [String: String] {
         look(index) { shard in
             var content: [String: String] = [:]
@@ -461,7 +461,7 @@ final class TestCluster {
         }
     }
 
-    /// Puts an item into a node's store behind the protocol's back: a base from an earlier time.
+    /// Puts an item directly into a node's store, bypassing replication, as if it were left from earlier.
     func plant(_ index: Int, _ key: [UInt8], _ value: String, version: UInt64) {
         key.withUnsafeBytes { key in
             Array(value.utf8).withUnsafeBytes { value in
@@ -478,7 +478,7 @@ final class TestCluster {
         }
     }
 
-    /// Whether the log names the node's replica, and it has what the primary has.
+    /// Whether the log lists the node as an in-sync replica, and its content equals the primary's.
     func isInSync(_ index: Int) -> Bool {
         guard let slot = table.slot(of: nodes[index].nodeGeneration), table[slice].inSync.contains(slot) else {
             return false
@@ -488,6 +488,6 @@ final class TestCluster {
 
     func serves(_ index: Int) -> Bool { look(index) { $0.serves(slice) } }
 
-    /// Statuses of the answers that a node gave so far to requests that waited.
+    /// The statuses of a node's deferred replies so far.
     func answers(_ index: Int) -> [ReplyStatus] { nodes[index].completions.map(\.reply.head.status) }
 }

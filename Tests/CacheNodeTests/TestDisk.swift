@@ -4,7 +4,7 @@ import Testing
 @testable import CacheNode
 @testable import CacheStore
 
-/// A node's disk, in memory. Items go to it, and its I/O completes, when the test says so.
+/// A node's disk, in memory. The test decides when items are demoted and when I/O completes.
 final class TestDisk {
     private final class File: DiskHost, @unchecked Sendable {
         var bytes: [UInt8]
@@ -60,14 +60,14 @@ final class TestDisk {
         if isWritten { writeAll(now: now) }
     }
 
-    /// Reads an item's record, without counting that.
+    /// Reads an item's record without counting the read.
     func withRecord<Value>(_ item: DiskItem?, _ body: (DiskRecord) -> Value?) -> Value? {
         guard let item else { return nil }
         let bytes = log.copyBuffered(item) ?? Array(file.bytes[item.range])
         return bytes.withUnsafeBytes { DiskRecord(item, verifying: $0).flatMap(body) }
     }
 
-    /// Fills the write buffer with records of no item.
+    /// Fills the write buffer with records that belong to no item.
     func fallBehind(_ pressure: DiskLog.Pressure, now: Now) {
         [UInt8](repeating: 0, count: 4000).withUnsafeBytes { value in
             let item = ItemView(key: .init(start: nil, count: 0), value: value, version: 1, unique: 1, hash: 1)
@@ -108,7 +108,7 @@ extension TestWorker {
 extension TestCluster {
     func demote(_ index: Int, _ keys: [[UInt8]]) { nodes[index].disk?.demote(keys, in: nodes[index].shards, now: now) }
 
-    /// Runs `body` as a worker does that has read the record of a key.
+    /// Runs `body` as a worker would after reading the key's record.
     func withRecord<Value>(_ index: Int, _ key: [UInt8], _ body: () -> Value) -> Value? {
         let item = look(index) { $0.diskItem(hash: KeyHash.hash(key), now: now) }
         return nodes[index].disk?.withRecord(item) { record in

@@ -5,7 +5,7 @@ import Testing
 
 @testable import CacheNode
 
-/// One worker of a node with all its shards, and clients as bytes.
+/// One worker of a node with all its shards. Clients exchange raw bytes with it.
 final class TestWorker {
     static let own = PeerNumber(1)
 
@@ -23,7 +23,7 @@ final class TestWorker {
     private var primaries: [PeerNumber]
     private let clusterVersion: ClusterVersion
 
-    /// A node that serves every slice, `others` excepted, which other nodes serve.
+    /// A node that serves every slice except those in `others`.
     init(
         others: [Int: PeerNumber] = [:],
         configuration: DataPlaneConfiguration = DataPlaneConfiguration(),
@@ -79,7 +79,7 @@ final class TestWorker {
         return worker
     }
 
-    /// Carries the requests to a worker that plays node 2, and its responses back.
+    /// Delivers the requests to a worker that acts as node 2, and its responses back.
     func exchange(with node: TestWorker) throws {
         for body in try node.serveRequests(of: &turn) {
             try body.withUnsafeBytes { plane.receive(try ResponseFrame($0), from: PeerNumber(2), &turn) }
@@ -131,14 +131,14 @@ final class TestWorker {
         plane.advance(&turn)
     }
 
-    /// This node serves the slice from now on, with nothing in it.
+    /// Makes this node the primary of the slice, which starts empty.
     func serve(_ slice: Int) { serve([slice]) }
 
     private func serve(_ slices: [Int]) {
         shards.serveAlone(slices: slices, &turn)
     }
 
-    /// The topology says who is the primary of a slice now; `gone` is no member any more.
+    /// Publishes a topology with this primary for the slice, and without the member `gone`.
     func publish(_ slice: Int, _ primary: PeerNumber, without gone: UInt32? = nil) {
         primaries[slice] = primary
         version += 1
@@ -196,7 +196,7 @@ final class TestWorker {
         }
     }
 
-    /// Serves the requests that another node has sent in its turn, and returns the bodies of the responses.
+    /// Serves the requests in another node's `Turn`, and returns the bodies of the responses.
     func serveRequests(of other: inout Turn) throws -> [[UInt8]] {
         let requests = Self.takeBodies(&other)
         for body in requests {
@@ -251,7 +251,7 @@ final class TestWorker {
         return found
     }
 
-    /// Another node answers.
+    /// Delivers another node's response.
     func respond(
         _ request: Forwarded,
         _ status: ReplyStatus,
@@ -269,7 +269,7 @@ final class TestWorker {
         }
     }
 
-    /// Says that the asked node is not the primary, and who is.
+    /// Responds that the node is not the primary, and names the node that is.
     func respondNotPrimary(_ request: Forwarded, named peer: PeerNumber?) {
         var name = ByteBuffer()
         if let peer { name.append(Self.nodeGeneration(peer)) }
@@ -314,7 +314,7 @@ final class TestClient {
 
     func send(_ text: String) { send(Array(text.utf8)) }
 
-    /// Lets the session take what it would not take before, as the shell does for sessions that were touched.
+    /// Offers the unconsumed input again, as the shell does for sessions that were touched.
     func pump() {
         for _ in 0..<1000 {
             let before = session.output.unsentBytes
@@ -323,14 +323,14 @@ final class TestClient {
             }
             input.removeFirst(consumed)
             let isResumed = worker.plane.takeTouched().contains { $0 === session && $0.wantsResume }
-            // A long multi-get is answered in part, and taken when it is answered whole.
+            // A long multi-get is answered in parts, and its input is consumed only after the last part.
             let hasMoved = consumed > 0 || session.output.unsentBytes > before
             guard isResumed || (session.wantsResume && hasMoved), !input.isEmpty else { return }
         }
         Issue.record("a session that never ends")
     }
 
-    /// Takes what the session has to say.
+    /// Takes the session's output.
     func take() -> String {
         let text = String(decoding: session.output.array(), as: UTF8.self)
         session.output.removeAll()

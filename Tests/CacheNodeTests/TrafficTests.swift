@@ -9,7 +9,7 @@ import Testing
 
     private func name(_ text: String) -> Traffic.Name { Traffic.Name(tenant: 0, bytes: Array(text.utf8)) }
 
-    /// So many reads in each of so many seconds.
+    /// Records `reads` reads in each of `seconds` seconds.
     private func traffic(seconds: Int, reads: Int, separator: Unicode.Scalar = ":", key: (Int) -> String) -> Traffic {
         var traffic = Traffic(separator: UInt8(ascii: separator))
         var sampler = RequestSampler(seed: 1)
@@ -26,7 +26,7 @@ import Testing
 
     @Test(arguments: [1000, 200_000])
     func `a hot key has its own rate at any load, and keys that are asked for once are not hot`(reads: Int) {
-        // The rhythm is that of the sampler's mean distance.
+        // The hot key's period equals the sampler's mean distance.
         let (sum, seconds) = traffic(seconds: 30, reads: reads) { $0 % 8 == 0 ? "hot" : "cold:\($0)" }.sum(now: at(29))
         #expect(seconds == 30 && Array(sum.keys.keys) == [name("hot")])
         #expect(isNear(sum.keys[name("hot")]?.reads, 30 * reads / 8))

@@ -7,7 +7,7 @@ import Testing
 @testable import CacheNode
 
 @Suite final class WatchTests {
-    /// Each test has its own, on one thread.
+    /// `@unchecked Sendable`: each test has its own instance, on one thread.
     private final class Exchange: WatchExchange, @unchecked Sendable {
         var queues = WatchQueues()
 
@@ -36,7 +36,7 @@ import Testing
         return client
     }
 
-    /// Ends a turn of every worker, as the shell does.
+    /// Ends an event-loop iteration on every worker, as the shell does.
     private func endTurn() {
         for worker in workers {
             worker.plane.record(hub.queues.topics)

@@ -89,7 +89,7 @@ enum Catalogue {
         #expect(store.statistics.compression.items == 0 && store.statistics.compression.dictionaries == 0)
     }
 
-    /// With the mask the bytes are like Base64, which does not look random.
+    /// With the mask, the bytes resemble Base64, which does not look random.
     @Test(arguments: [.max, 0x3f3f_3f3f_3f3f_3f3f] as [UInt64])
     func `values that do not shrink are soon left alone`(mask: UInt64) {
         let store = store(.whenFull)

@@ -31,8 +31,8 @@ import Testing
         ),
     ]
 
-    /// What is not zero in a file of format 1 with those items, by offset. Never record it again: a change that fails this test
-    /// needs a new format version in the header.
+    /// The nonzero bytes, by offset, of a format 1 file with those items. Never record them again: a change that fails
+    /// this test needs a new format version in the header.
     private static let recorded: [(offset: Int, hex: String)] = [
         // The header.
         (0, "68656e67652d6469736b20310a01000000000000000200000000000000e3dca11f2df4ecbc080000"),

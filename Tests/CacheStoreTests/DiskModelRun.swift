@@ -2,14 +2,14 @@ import ClusterCore
 
 @testable import CacheStore
 
-/// One seeded comparison of a `TieredStore` with a `StoreModel`. It takes the part of the node: it reads records, promotes
-/// them for writes, and delays and reorders all I/O.
+/// One seeded comparison of a `TieredStore` with a `StoreModel`. It acts as the node: it reads records, promotes them
+/// for writes, and delays and reorders all I/O.
 final class DiskModelRun {
     struct Scenario {
         var seed: UInt64
         var shards: Int
         var disk: DiskConfiguration
-        /// The disk fails in every way, and writers do not always wait for it. Otherwise no item may be lost.
+        /// If true, the disk fails in every way, and writers do not always wait for it. If false, no item may be lost.
         var isFaulty: Bool
         var rules = ReplicationRules.all
         var steps = 25_000
@@ -23,7 +23,7 @@ final class DiskModelRun {
         static func faulty(seed: UInt64, shards: Int) -> Scenario {
             var disk = DiskConfiguration(regionCount: 12, regionBytes: 20 << 10, bufferBytes: 32 << 10)
             disk.itemBytesMin = 2
-            // A crash may recover nothing from such a disk, so the run has twice as many.
+            // Recovery after a crash may find nothing on such a disk, so the run has twice as many crashes.
             return Scenario(seed: seed, shards: shards, disk: disk, isFaulty: true, steps: 49_000)
         }
     }
@@ -47,11 +47,11 @@ final class DiskModelRun {
         var bytes: [UInt8]?
     }
 
-    /// They lie on both sides of a border between shards.
+    /// These slices span a boundary between shards.
     private static let slices = (Slice.count / 2 - 16)..<(Slice.count / 2 + 16)
     private static let hasher = Hasher(slices: slices, hashedBytesMax: 4)
     private static let keyCount = 500
-    /// So many keys share their hashes in threes.
+    /// This many keys have colliding hashes, in groups of three.
     private static let collidingCount = 30
     private static let tenants: [UInt32] = [0, 0, 5, .max]
 
@@ -69,7 +69,7 @@ final class DiskModelRun {
     private var appendedBytes: UInt64 = 0
     private(set) var reached: [Event: Int] = [:]
 
-    /// How often the records would have filled the file.
+    /// How many times the appended records would have filled the file.
     var wraps: Int { Int(appendedBytes) / scenario.disk.fileBytes }
     private var now: Now { tier.now }
 
@@ -102,7 +102,7 @@ final class DiskModelRun {
             try relieve()
             if stream.chance(20) { tier.store.time += UInt64(draw(stream.chance(5) ? 2000 : 50)) }
             try operate(on: stream.keys[draw(Self.keyCount)])
-            // The disk is fast and slow by turns.
+            // The disk alternates between fast and slow.
             for _ in 0..<draw(step / 500 % 2 == 0 ? 4 : 2) where step % 500 > 100 { try advanceBackground() }
             if step % 1000 == 999 { try restart(kind: step / 1000 % 6) }
         }
@@ -154,7 +154,7 @@ final class DiskModelRun {
         }
     }
 
-    /// Compares a key. The model forgets an item that the store had the right to lose.
+    /// Compares a key. The model forgets an item that the store was allowed to lose.
     private func compare(_ key: [UInt8], mayBeLost: Bool = false) throws {
         let (hash, found) = (Self.hasher(key), tier.entry(key))
         let wanted = self[hash].items[key]
@@ -195,7 +195,7 @@ final class DiskModelRun {
     // MARK: Operations
 
     private func value() -> [UInt8] {
-        // Equal sizes let a record take the very place of an earlier one.
+        // Equal sizes let a record take exactly the place of an earlier one.
         let count = stream.chance(50) ? [700, 1500, 4000][draw(3)] : draw(stream.chance(25) ? 6100 : 1200)
         return Array(noise[draw(10_000)...].prefix(count))
     }
@@ -267,7 +267,7 @@ final class DiskModelRun {
         try compare(key)
     }
 
-    /// A replica is sent an item.
+    /// Applies a replicated item, as a replica does.
     private func replicate(_ key: [UInt8]) throws {
         let (hash, version) = (Self.hasher(key), nextVersion(Self.hasher(key)))
         var entry = Entry(key: key, value: value(), flags: 7, expiry: stream.expiry(now: now), version: version)
@@ -281,7 +281,7 @@ final class DiskModelRun {
         try compare(key)
     }
 
-    /// A replica is sent a touch, of the version that it has or of another.
+    /// Applies a replicated touch, for the stored version or for another one.
     private func alter(_ key: [UInt8]) throws {
         try compare(key)
         let (hash, version) = (Self.hasher(key), nextVersion(Self.hasher(key)))
@@ -297,7 +297,7 @@ final class DiskModelRun {
         try compare(key)
     }
 
-    /// The ways in which a replica loses a key.
+    /// Removes a key in one of the ways that a replica does.
     private func remove(_ key: [UInt8]) throws {
         try compare(key)
         let (hash, shard) = (Self.hasher(key), tier.shard(Self.hasher(key)))
@@ -458,11 +458,11 @@ final class DiskModelRun {
         }
         let isDiscarded = tier.diskStatistics.start == .discarded
         try check(!isDiscarded || kind == 3 || scenario.isFaulty, "a sound file is discarded")
-        // A copy has no disk to demote to.
+        // Copying a store cannot demote items, so it may lose those in memory.
         try compareAll { onDisk.contains($0) ? isDiscarded : kind == 1 }
     }
 
-    /// That an item on disk was read is known from the index, which a copy or a crash loses.
+    /// Only the index records that an item on disk was read, and a copy or a crash loses the index.
     private func adoptFetchedBits() {
         for key in stream.keys {
             let hash = Self.hasher(key)

@@ -54,7 +54,7 @@ extension TieredStore {
     }
 }
 
-/// Single rules of the disk tier. DiskModelTests has them together.
+/// Individual rules of the disk tier. DiskModelTests covers them in combination.
 @Suite struct DiskTierTests {
     private func hash(_ number: Int) -> UInt64 { TieredStore.hash(number) }
 
@@ -169,7 +169,7 @@ extension TieredStore {
         #expect(tier.store.faults() == [])
     }
 
-    /// Stores a value under one key, again and again, until a record of it lies where the first did.
+    /// Stores values under one key until a record lands at the position of the first.
     private func reusePlace(_ tier: TieredStore) throws -> (item: DiskItem, bytes: [UInt8], file: [UInt8]) {
         func store(_ number: Int) throws -> DiskItem {
             tier.store.set(hash(0), TieredStore.value(number))
@@ -201,7 +201,7 @@ extension TieredStore {
         #expect(tier.intact(0..<1) == [0])
     }
 
-    // MARK: What stays where
+    // MARK: Which tier holds an item
 
     @Test func `items below the least size are evicted`() {
         let tier = TieredStore(

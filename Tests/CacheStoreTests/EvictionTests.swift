@@ -3,9 +3,10 @@ import Testing
 
 @testable import CacheStore
 
-/// A primary and its replica, which exchange writes, access hints and evictions as nodes do. A miniature sees the same requests.
+/// A primary and its replica, which exchange writes, access hints and evictions as nodes do. A miniature cache receives
+/// the same requests.
 private final class Pair {
-    /// About so many items of the usual size fit.
+    /// About this many items of the usual size fit.
     static let capacity = 6800
     private static let configuration = StoreConfiguration(memoryBytes: 8 << 20)
 
@@ -53,7 +54,7 @@ private final class Pair {
         return withUnsafeBytes(of: hash) { primary.shards[0].find(hash: hash, key: $0, now: primary.now) != nil }
     }
 
-    /// Writes new keys, and reads each so many times at once.
+    /// Writes new keys, and immediately reads each `reads` times.
     @discardableResult
     func write(_ count: Int, bytes: Int = 1000, reads: Int = 0, looksFirst: Bool = false) -> Range<Int> {
         next += count
@@ -67,7 +68,7 @@ private final class Pair {
 
     func misses(_ numbers: Range<Int>) -> Int { numbers.count { !get($0) } }
 
-    /// Reads one of 131,072 keys of about Zipf's popularity, and refills it. Returns whether it has missed.
+    /// Reads one of 131,072 keys with roughly Zipf popularity, and refills it on a miss. Returns whether it missed.
     @discardableResult
     func lookAside(_ random: inout Xoshiro256, bytes: (Int) -> Int = { _ in 1000 }) -> Bool {
         let low = 1 << Int.random(in: 0..<17, using: &random)

@@ -35,7 +35,7 @@ import Testing
         for index in 0..<8000 { _ = bench.run(Request(.set, "k\(index)", "value")) }
         let evictions = bench.shard.statistics.evictions
         #expect(evictions > 300)
-        // The youngest of those that are gone.
+        // The most recently written of the evicted keys.
         let gone = (0..<8000).filter { bench.peeked("k\($0)") == nil }.suffix(100)
         for index in gone { _ = bench.run(Request(.set, "k\(index)", "value")) }
         #expect(bench.shard.statistics.ghostHits > 90)
@@ -104,7 +104,7 @@ import Testing
             let slot = key.withUnsafeBytes { bench.shard.items.locate(hash, $0)?.pointee }
             let likely = bench.shard.items.index.likelySlot(hash)
             if number >= count { #expect(slot == nil) } else if likely == slot { found += 1 }
-            // Asking changes nothing, also for what is not there.
+            // Prefetching changes nothing, even for absent keys.
             bench.shard.prefetchPage(hash: hash)
             bench.shard.prefetchIndex(hash: hash)
             bench.shard.prefetchItem(hash: hash)
@@ -206,7 +206,7 @@ import Testing
         }
         #expect(entry.value == request.value + other.value)
         #expect(bench.value("large") == nil && bench.shard.statistics.items == 0)
-        // A large one that is read stays while small ones pass, and its chunks move with it.
+        // A large item that is read survives a stream of small ones, and its chunks move with it.
         _ = bench.run(request)
         _ = bench.value("large")
         let small = String(repeating: "small", count: 60)
@@ -216,7 +216,7 @@ import Testing
         }
         #expect(bench.shard.statistics.movedBytes > 1_000_000)
         #expect(bench.shard.faults().isEmpty)
-        // Others like it push it out, whole.
+        // Other large items evict it, with all its chunks.
         for index in 0..<40 {
             var next = Request(.set, "large \(index)")
             next.value = value(index, 700_000)
@@ -238,7 +238,7 @@ import Testing
             let request = Request(.set, "k\(index)", value)
             _ = primary.run(request)
             _ = replica.run(request)
-            // A few are read all the time.
+            // A few hot keys are read constantly.
             for hot in 0..<3 { _ = primary.value("k\((index &* 7 &+ hot) % 200)") }
             guard index % 50 == 0 else { continue }
             var hashes: [UInt64] = []

@@ -3,16 +3,16 @@ import Testing
 
 @testable import CacheStore
 
-/// What the meta commands demand beyond the classic ones, one rule at a time.
+/// The rules that meta commands add to the classic ones, one at a time.
 @Suite struct MetaTests {
-    /// The items and the facts of the last answer; a miss is a fault of the test.
+    /// The item and the facts of an answer. A miss fails the test.
     private func told(_ answer: Answer, _ label: Comment? = nil) -> (item: Entry, facts: ItemFacts) {
         if case .told(let item, let facts) = answer { return (item, facts) }
         Issue.record(label ?? "a meta get was answered with \(answer)")
         return (Entry(key: [], version: 0), ItemFacts())
     }
 
-    /// Stores an item that is marked, as a replica would.
+    /// Stores an item with meta flags, as a replica would.
     private func put(_ key: String, _ metaFlags: MetaFlags, expiry: UInt32 = 0, in bench: inout Bench) -> Entry {
         bench.version += 1
         let entry = Entry(
@@ -69,7 +69,7 @@ import Testing
             #expect(idle(first, 1_005_000) == 5 && first?.isFetched == false && first?.frequency == 0)
             let second = bench.shard.look(hash: hash, key: key, now: at(1_006_000))
             #expect(idle(second, 1_006_000) == 1 && second?.isFetched == true && second?.frequency == 1)
-            // So does a plain read.
+            // A plain read also returns the state from before the access.
             let read = bench.shard.find(hash: hash, key: key, now: at(1_008_000))
             #expect(idle(read, 1_008_000) == 2 && read?.isFetched == true)
             // The last access is kept in 24 bits.
@@ -99,7 +99,7 @@ import Testing
         let second = bench.run(request)
         #expect(second.change == .none && told(second.answer).facts.metaFlags == .won)
         #expect(!told(second.answer).facts.isWinner && !told(second.answer).facts.isCreated)
-        // Nobody else is in its way, and whoever makes it ends the waiting.
+        // The placeholder makes an add fail, and a set clears its won flag.
         #expect(bench.answer(Request(.add, "a", "early")) == .notStored)
         #expect(bench.answer(Request(.set, "a", "value")) == .stored(bench.version, bytes: 5))
         #expect(told(bench.answer(request)).facts.metaFlags == [])
@@ -115,7 +115,7 @@ import Testing
         #expect(bench.value("a") == nil && bench.peeked("a")?.isTombstone == true)
     }
 
-    /// Who is told to make a value anew: an item's meta flags and expiry, what is asked at second 1000, and whether it wins.
+    /// A case of winner selection: an item's meta flags and expiry, a request at second 1000, and whether it wins.
     struct Chance: Sendable, CustomTestStringConvertible {
         var testDescription: String
         var metaFlags: MetaFlags = []
@@ -174,7 +174,7 @@ import Testing
         }
         #expect(after?.metaFlags == (chance.wins ? chance.metaFlags.union(.won) : chance.metaFlags))
         #expect(after?.unique == before.unique && after?.value == before.value && after?.flags == 7)
-        // The next one never wins.
+        // A second reader never wins as well.
         #expect(!told(bench.answer(request)).facts.isWinner || !chance.wins)
     }
 
@@ -216,7 +216,7 @@ import Testing
             #expect(bench.peeked("a") == old)
             return
         }
-        // The old expiry stays, and whoever was told to make it anew is still at it.
+        // A stale write keeps the old expiry and the won flag, because the winner is still recomputing.
         #expect(bench.peeked("a")?.expiry == (difference < 0 ? 1500 : 3000))
         #expect(bench.peeked("a")?.metaFlags == (difference < 0 ? [.stale, .won] : []))
         #expect(bench.value("a") == "late" && bench.peeked("a")?.unique == bench.version)
@@ -329,7 +329,7 @@ import Testing
         var wanted = old
         (wanted.version, wanted.unique, wanted.metaFlags) = (bench.version, bench.version, [.stale, .encodedKey])
         #expect(bench.peeked("a") == wanted)
-        // The expiry changes only where that is asked for, and the CAS unique may be given.
+        // The expiry changes only on request, and the client may supply the CAS unique.
         var request = Request(.delete, "a", expiry: 1600, parameters: [.invalidates, .touches, .setsUnique])
         request.parameters.newUnique = 3
         #expect(bench.run(request) == (.deleted, .altered(from: wanted.version)))
@@ -338,7 +338,7 @@ import Testing
         #expect(bench.run(Request(.delete, "a", parameters: .invalidates)).change == .altered(from: wanted.version))
         #expect(bench.peeked("a")?.unique == bench.version)
         #expect(told(bench.answer(Request(.metaGet, "a"))).facts.isWinner)
-        // To die at once is to be deleted.
+        // Invalidating with an expiry in the past deletes the item.
         #expect(
             bench.run(Request(.delete, "a", isExpired: true, parameters: [.invalidates, .touches])) == (
                 .deleted, .removed
@@ -375,7 +375,7 @@ import Testing
         #expect(bench.peeked("a") == wanted)
     }
 
-    // MARK: What items carry along
+    // MARK: Item metadata
 
     @Test func `a client may give any CAS unique, and the next change takes the version again`() {
         var bench = Bench()
@@ -388,7 +388,7 @@ import Testing
             #expect(bench.answer(Request(.compareAndSet, "a", "2", unique: unique)) == .stored(bench.version, bytes: 1))
             #expect(bench.peeked("a")?.unique == bench.version)
         }
-        // 0 would match nothing: it is none.
+        // A CAS unique of 0 would match nothing, so it counts as not given.
         #expect(bench.answer(Request(.set, "a", "1", parameters: .setsUnique)) == .stored(bench.version, bytes: 1))
     }
 
@@ -428,7 +428,7 @@ import Testing
         let (answer, change) = bench.run(Request(.metaGet, "large"))
         #expect(told(answer).facts.isWinner && told(answer).facts.valueBytes == 900_000)
         #expect(told(answer).item.value == request.value && change == .altered(from: before))
-        // The CAS unique has a place of its own now.
+        // The CAS unique now takes 8 bytes of its own.
         #expect(bench.shard.statistics.bytes == bytes + 8 && bench.shard.statistics.movedBytes == 0)
         #expect(bench.peeked("large")?.metaFlags == .all && bench.peeked("large")?.unique == before)
         #expect(bench.shard.faults().isEmpty)
@@ -436,7 +436,7 @@ import Testing
 
     // MARK: The replica's side
 
-    /// What a replica has of a key when it hears that the primary's item of version 100 has another state.
+    /// What a replica holds for a key when it receives a state change for the primary's item of version 100.
     enum Held: CaseIterable {
         case same, older, newer, tombstone, nothing, flushed, expired
     }

@@ -5,7 +5,7 @@ import Testing
 
 /// Which open segment takes an item that expires.
 @Suite struct OpenWindowsTests {
-    /// Takes items as a shard does, each window a segment that is never full.
+    /// Places an item as a shard does. Each window is a segment that never fills.
     private func take(_ expiry: UInt32, _ windows: inout OpenWindows, now: UInt32, countMax: Int) -> UInt32 {
         if let index = windows.index(for: expiry, now: now, mayAdd: windows.count < countMax) {
             windows.widen(index, to: expiry)
@@ -34,10 +34,10 @@ import Testing
                 if index > 0 { #expect(windows[index - 1].last < window.first, "step \(step)") }
                 guard window.segment == segment else { continue }
                 #expect(window.first <= expiry && expiry <= window.last, "step \(step)")
-                // It grew when its end was farther.
+                // The window may have grown earlier, when its end was farther away.
                 if mayAdd, window.last - window.first > 256 / 8 { wide += 1 }
             }
-            // Segments fill, and so leave.
+            // Segments fill up, which removes their windows.
             if step % 7 == 0 { windows.remove(Int.random(in: 0..<windows.count, using: &random)) }
         }
         #expect(wide == 0 && windows.count > 10)
@@ -66,8 +66,8 @@ import Testing
         #expect(windows.index(for: 101, now: 100, mayAdd: false) == 0)
     }
 
-    /// The part of the items held that are expired, in per mille, and bytes of segments that hold nothing, once all
-    /// lives have passed twice; four hundred new items a second.
+    /// Writes 400 new items a second until the longest TTL has passed twice. Then measures the share of items that are
+    /// expired and the share of segment bytes that are dead, both in per mille.
     private func measure(seed: UInt64, seconds: Int, life: (inout Xoshiro256) -> UInt32) -> (expired: Int, dead: Int) {
         var random = Xoshiro256(seed: seed)
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 16 << 20))

@@ -34,7 +34,7 @@ import Testing
         #expect(bench.peeked("a")?.isTombstone == true)
         #expect(bench.peeked("a")?.version == bench.version)
         #expect(bench.answer(Request(.getAndTouch, "a", isExpired: true)) == .miss)
-        // The killed item's memory comes back with the next mutation.
+        // The next mutation frees the expired item's memory.
         _ = bench.run(Request(.delete, "a"))
         #expect(bench.shard.statistics.items == 0)
     }
@@ -65,7 +65,7 @@ import Testing
         #expect(bench.value("a", at: 1_009_999) == "1")
         #expect(bench.value("a", at: 1_010_000) == nil)
         #expect(bench.peeked("a", at: 1_010_000) == nil)
-        // Reads free nothing; the sweep does, and counts.
+        // Reads free nothing; the sweep frees the item and counts it.
         #expect(bench.shard.statistics.items == 1)
         bench.shard.advance(now: at(1_010_000), budget: 100)
         let statistics = bench.shard.statistics

@@ -7,7 +7,7 @@ extension Shard {
 }
 
 extension ItemTable {
-    /// Looks at everything there is and says what does not fit together.
+    /// Checks the whole shard, and returns its inconsistencies.
     func faults() -> [String] {
         var faults: [String] = []
         let slices = rows.slices

@@ -43,7 +43,7 @@ import Testing
             return (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ count) }
         }
 
-        /// The parameters that have a meaning for a kind.
+        /// The parameters that apply to a kind of operation.
         static func options(for kind: Operation.Kind) -> [OperationParameters.Options] {
             switch kind {
             case .get, .touch, .getAndTouch: []
@@ -56,12 +56,12 @@ import Testing
             }
         }
 
-        /// A moment within half a minute, or never.
+        /// An expiry within half a minute, or none.
         mutating func expiry(now: Now) -> UInt32 {
             chance(30) ? now.unixSeconds + UInt32.random(in: 0...30, using: &random) : 0
         }
 
-        /// `unique` tells what a key's CAS unique is now.
+        /// `unique` returns a key's current CAS unique.
         mutating func request(now: Now, unique: ([UInt8]) -> UInt64?) -> Request {
             let kinds: [Operation.Kind] = [
                 .get, .get, .getAndTouch, .set, .set, .set, .add, .replace, .append, .prepend, .compareAndSet,
@@ -86,15 +86,15 @@ import Testing
             request.creationExpiry = chance(5) ? 1 : expiry(now: now)
             request.recacheExpiry = now.unixSeconds + UInt32.random(in: 0...30, using: &random)
             if chance(90), let unique = unique(key) {
-                // Mostly the right one, else one beside it.
+                // Usually the correct CAS unique, otherwise off by one.
                 request.unique = chance(60) ? unique : chance(50) ? unique &- 1 : unique &+ 1
             }
             return request
         }
     }
 
-    /// Runs a stream on both. With little memory the model learns of evictions by looking, and each must be covered by
-    /// the shard's counter.
+    /// Runs a stream on the shard and the model. With little memory, the model detects evictions by peeking, and the
+    /// shard's counter must account for each.
     func run(
         seed: UInt64,
         configuration: StoreConfiguration,
@@ -118,7 +118,7 @@ import Testing
             model.settle(now)
             let label = Comment(rawValue: "seed \(seed), step \(step)")
 
-            // What a key's absence costs shows before the operation on it.
+            // Compares a key, and counts it as lost if the shard has evicted it.
             func notice(_ key: [UInt8]) {
                 let here = peek(key, in: shard, hash: hasher(key), now: now)
                 if let wanted = model.items[key] {
@@ -186,7 +186,7 @@ import Testing
                     if request.kind == .set { model.items[request.key] = nil }
                     #expect(result.change == (request.kind == .set ? .removed : .none), label)
                 } else if !isAmple, result.answer == .miss, let item = model.items[request.key] {
-                    // An item that must move for a change may find no room, and leave.
+                    // An item that must move for a change is evicted if there is no room.
                     let here = peek(request.key, in: shard, hash: hasher(request.key), now: now)
                     #expect((here == nil || here == item) && result.change == .none, label)
                     notice(request.key)
@@ -195,14 +195,14 @@ import Testing
                     let expected = model.apply(request, version: stamp, now: now)
                     #expect(result.answer == expected.answer, label)
                     if request.kind == .delete, result.change == .removed, shard.statistics.evictions > evictions {
-                        // A delete that was to leave the item may have evicted it while it made room for the change.
+                        // A delete that should keep the item may have evicted it while making room for the change.
                         model.items[request.key] = nil
                     } else {
                         #expect(result.change == expected.change, label)
                     }
                 }
                 if result.change != .none, result.change != .removed {
-                    // What successors are told; an item may be dead on arrival.
+                    // This is what replicas receive. The item may already be expired.
                     let here = peek(request.key, in: shard, hash: hasher(request.key), now: now)
                     model.settle(now)
                     #expect(here == model.items[request.key], label)
@@ -224,7 +224,7 @@ import Testing
                 }
                 #expect(scanned == model.items.count, label)
                 #expect(lost <= shard.statistics.evictions, label)
-                // Expired items count until their segment goes, and what was touched in it may find no other.
+                // Expired items count until their segment is freed, and its touched items may then find no room.
                 let before = shard.statistics.evictions
                 for _ in 0..<3 { shard.advance(now: now, budget: 1_000_000) }
                 let evictions = Int(shard.statistics.evictions - before)
@@ -253,7 +253,7 @@ import Testing
         let end = shard.statistics
         let fixed = configuration.fixedBytes(sliceCount: Self.slices.count)
         #expect(end.items == 0 && end.bytes == 0 && end.tombstones == 0, "seed \(seed)")
-        // Tables that were just growing stay for the sweep.
+        // The sweep frees the tables that were still growing.
         for _ in 0..<2000 { shard.advance(now: at(time), budget: 1000) }
         let used = shard.statistics.memoryUsedBytes
         #expect(used == fixed, "seed \(seed): all memory comes back")
@@ -316,7 +316,7 @@ import Testing
             switch change {
             case .none: break
             case .stored, .altered:
-                // Dead on arrival: the expiry is this very second.
+                // The item expires in this very second, so it is already gone.
                 guard let entry = peek(request.key, in: primary, hash: hash, now: at(time)) else {
                     request.key.withUnsafeBytes { replica.remove(hash: hash, key: $0) }
                     break
@@ -334,7 +334,7 @@ import Testing
         for slice in Self.slices {
             let left = scanAll(primary, slice: slice, now: at(time))
             let right = scanAll(replica, slice: slice, now: at(time))
-            // The order of items of one hash is not promised.
+            // The order of items with the same hash is unspecified.
             #expect(Set(left) == Set(right) && left.count == right.count, "seed \(seed), slice \(slice)")
             #expect(left.count > 3)
         }

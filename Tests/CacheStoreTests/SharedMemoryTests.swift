@@ -3,7 +3,7 @@ import Testing
 
 @testable import CacheStore
 
-/// One memory for all shards, on nodes that have only some of the slices.
+/// Memory that all shards share, on nodes that have only some of the slices.
 @Suite struct SharedMemoryTests {
     private static func slices(ofOneNodeIn nodes: Int) -> [Int] {
         var random = Xoshiro256(seed: UInt64(nodes))
@@ -14,7 +14,7 @@ import Testing
         TestStore(StoreConfiguration(memoryBytes: megabytes << 20), shards: shards)
     }
 
-    /// Writes so many bytes of items, 100 MB a second.
+    /// Writes `megabytes` of items at 100 MB a second.
     private func write(
         megabytes: Int,
         to store: TestStore,

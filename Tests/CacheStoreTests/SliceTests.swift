@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import Testing
 
-/// What concerns a slice as a whole: flush, delayed flush, drop, scan.
+/// Operations on a whole slice: flush, delayed flush, drop, scan.
 @Suite struct SliceTests {
     @Test func `a flush kills what is at or below its version and nothing above`() {
         var bench = Bench(slices: 5..<7)

@@ -3,7 +3,8 @@ import Testing
 
 @testable import CacheStore
 
-/// A whole store beside a dictionary, while slices come and go, memory moves between shards, and restarts change its size.
+/// Compares a whole store with a dictionary while slices are added and dropped, memory moves between shards, and
+/// restarts change the store's size.
 @Suite struct StoreDictionaryTests {
     private static let slices = [0, 1, 2, 3, 4, 5, 2048, 4096, 4097, 4098, 9000, 9001, 16_382, 16_383]
     private static let itemBytesMax = 40_000
@@ -43,7 +44,7 @@ import Testing
 
         mutating func draw(_ range: Range<Int>) -> Int { Int.random(in: range, using: &random) }
 
-        /// What the store has of a key is what the dictionary has, or nothing.
+        /// Checks that the store has either the dictionary's item for a key, or none.
         mutating func compare(_ key: [UInt8], _ slice: Int, _ label: Comment) {
             if let expiry = model[slice]?[key]?.expiry, expiry != 0, expiry <= store.now.unixSeconds {
                 model[slice]?[key] = nil

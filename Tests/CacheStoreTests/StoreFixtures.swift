@@ -1,7 +1,7 @@
 import CacheStore
 import ClusterCore
 
-/// An item with its own bytes, to be compared.
+/// An item with a copy of its bytes, for comparisons.
 struct Entry: Hashable {
     var key: [UInt8]
     var value: [UInt8] = []
@@ -28,7 +28,7 @@ extension Entry {
     }
 }
 
-/// An outcome with its own bytes.
+/// An outcome with a copy of its bytes.
 enum Answer: Hashable {
     case hit(Entry)
     case told(Entry, ItemFacts)
@@ -64,7 +64,7 @@ enum Answer: Hashable {
     }
 }
 
-/// An operation with its own bytes.
+/// An operation that owns its bytes.
 struct Request {
     var kind: Operation.Kind
     var key: [UInt8]
@@ -104,7 +104,7 @@ struct Request {
     }
 }
 
-/// A clock in milliseconds; both of a node's clocks show the same.
+/// A time in milliseconds, on both the monotonic clock and the wall clock.
 func at(_ milliseconds: UInt64) -> Now {
     Now(instant: Instant(nanoseconds: milliseconds * 1_000_000), unixMilliseconds: milliseconds)
 }
@@ -114,7 +114,7 @@ struct Hasher: Sendable {
     var slices: Range<Int>
     /// Keys that share one and the same hash.
     var colliding: Set<[UInt8]> = []
-    /// Only so many bytes at the end of a key count.
+    /// Only this many bytes at the end of a key are hashed.
     var hashedBytesMax = Int.max
 
     func callAsFunction(_ key: [UInt8]) -> UInt64 {
@@ -167,7 +167,7 @@ func find(_ key: [UInt8], in shard: inout Shard, hash: UInt64, now: Now) -> Entr
 }
 
 extension Entry {
-    /// Shows the item as it comes from elsewhere.
+    /// Passes the item to `body` as a view, as if another node had sent it.
     func withView<Result>(hash: UInt64, _ body: (ItemView) -> Result) -> Result {
         key.withUnsafeBytes { key in
             value.withUnsafeBytes { value in
@@ -193,7 +193,7 @@ func put(_ entry: Entry, into shard: inout Shard, hash: UInt64, now: Now) -> Boo
     entry.withView(hash: hash) { shard.put($0, now: now) }
 }
 
-/// Tells a replica of a change without a new value.
+/// Applies a change without a new value to a replica.
 func alter(_ entry: Entry, from version: UInt64, in shard: inout Shard, hash: UInt64, now: Now) {
     var entry = entry
     entry.value = []
@@ -205,7 +205,7 @@ func addTombstone(_ key: [UInt8], in shard: inout Shard, hash: UInt64, version: 
     key.withUnsafeBytes { shard.addTombstone(hash: hash, key: $0, version: version, now: now) }
 }
 
-/// All of a slice, a few items a call.
+/// Scans a whole slice, a few items per call.
 func scanAll(_ shard: borrowing Shard, slice: Int, now: Now, page: Int = 7) -> [Entry] {
     var entries: [Entry] = []
     var cursor: UInt64? = 0
@@ -237,7 +237,7 @@ struct Bench: ~Copyable {
         version = 1_000_000 << 16
     }
 
-    /// Runs a request at the given millisecond, stamped by that time or by one more than the last.
+    /// Runs a request at the given millisecond. Its version comes from that time, or is the last version plus one.
     mutating func run(_ request: Request, at time: UInt64 = 1_000_000) -> (answer: Answer, change: Change) {
         version = max(version + 1, time << 16)
         return apply(request, to: &shard, hash: hasher(request.key), version: version, now: CacheStoreTests.at(time))
@@ -263,7 +263,7 @@ struct Bench: ~Copyable {
 }
 
 extension ItemFacts {
-    /// For comparisons: when the shard looked, each test knows.
+    /// The facts without the time of the lookup, for comparisons.
     fileprivate var withoutTime: ItemFacts {
         var facts = self
         facts.unixSeconds = 0

@@ -1,7 +1,7 @@
 import CacheStore
 import ClusterCore
 
-/// What a shard should do, said as plainly as possible: a dictionary and a clock. Without limits of memory.
+/// The simplest model of a shard: a dictionary and a clock, without a memory limit.
 struct StoreModel {
     struct Row {
         var newest: UInt64 = 0
@@ -9,7 +9,7 @@ struct StoreModel {
         var flushAt: UInt64 = 0
     }
 
-    /// Who has had an item since it was stored.
+    /// How an item has been accessed since it was stored.
     struct Access {
         var isFetched = false
         /// Unix seconds.
@@ -21,7 +21,7 @@ struct StoreModel {
     var rows: [Int: Row] = [:]
     let hasher: Hasher
     let itemBytesMax: Int
-    /// The millisecond for which the dead have been forgotten; nil where that must be done again.
+    /// The millisecond at which dead items were last removed; nil if that must be done again.
     private var settledAt: UInt64?
 
     init(hasher: Hasher, itemBytesMax: Int) {
@@ -31,7 +31,7 @@ struct StoreModel {
 
     func slice(_ key: [UInt8]) -> Int { Slice.index(of: hasher(key)) }
 
-    /// Brings delayed flushes into effect and forgets the dead.
+    /// Applies delayed flushes and removes dead items.
     mutating func settle(_ now: Now) {
         if settledAt == now.unixMilliseconds { return }
         settledAt = now.unixMilliseconds
@@ -51,14 +51,14 @@ struct StoreModel {
         settledAt = nil
     }
 
-    /// Stores an item anew, or forgets the key.
+    /// Stores a new item, or removes the key.
     mutating func set(_ key: [UInt8], _ entry: Entry?, isFetched: Bool = false, now: Now) {
         items[key] = entry
         accesses[key] = Access(isFetched: isFetched, last: now.unixSeconds)
         if entry?.expiry != 0 { settledAt = nil }
     }
 
-    /// Changes an item that stays the same one.
+    /// Updates an item in place, keeping its access history.
     private mutating func change(_ entry: Entry) {
         items[entry.key] = entry
         if entry.expiry != 0 { settledAt = nil }
@@ -68,7 +68,7 @@ struct StoreModel {
         rows[slice(key), default: Row()].newest = max(rows[slice(key), default: Row()].newest, version)
     }
 
-    /// What a meta get is told of an item that it does not change.
+    /// The facts that a meta get returns for an item that it does not change.
     func facts(_ entry: Entry, now: Now) -> ItemFacts {
         var facts = ItemFacts()
         (facts.expiryBefore, facts.expiry) = (entry.expiry, entry.expiry)

@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import Testing
 
-/// Items of tenants among others.
+/// Stores in which several tenants have items.
 @Suite struct TenantTests {
     private func key(_ name: String, _ tenant: UInt32) -> [UInt8] { StoredKey.prefix(of: tenant) + Array(name.utf8) }
 
@@ -32,7 +32,7 @@ import Testing
             #expect(bench.value("k\(index)") == "v")
         }
         #expect(bench.shard.row(5).pointee.newest == version)
-        // Those of nobody are a flush of their own.
+        // Items without a tenant are flushed separately, as tenant 0.
         bench.shard.flush(slice: 5, tenant: 0, version: version + 1)
         bench.shard.flush(slice: 6, tenant: 0, version: version + 1)
         for index in 0..<40 { #expect(bench.value("k\(index)") == nil) }

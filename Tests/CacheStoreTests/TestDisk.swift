@@ -15,7 +15,7 @@ final class TestDisk: DiskHost, @unchecked Sendable {
     }
 
     var file: [UInt8]
-    /// Like the shell's, the writer sleeps once it has found nothing to do.
+    /// As in the shell, the writer sleeps once it finds nothing to do.
     private(set) var isWriterAwake = false
     private var isLocked = false
     /// The write in flight, what its memory held when it began, and what the file held.

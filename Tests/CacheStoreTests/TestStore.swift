@@ -5,7 +5,7 @@ import ClusterCore
 /// Like a memfd, it keeps its content for the next store.
 final class KeptMemory: MemorySource, ArenaReader, @unchecked Sendable {
     private var region = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-    /// What is left after `trim`.
+    /// The size that is left after `trim`.
     private(set) var byteCount = 0
 
     deinit { HeapMemory().release(region) }
@@ -38,7 +38,7 @@ final class KeptMemory: MemorySource, ArenaReader, @unchecked Sendable {
 }
 
 extension StoreImage {
-    /// As the next process reads it.
+    /// The image as the next process reads it.
     func encodedAndDecoded() throws -> StoreImage {
         var buffer = ByteBuffer()
         append(to: &buffer)

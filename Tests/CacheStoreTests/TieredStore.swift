@@ -36,7 +36,7 @@ final class TieredStore {
         enable()
     }
 
-    /// Settings that leave about so many segments of 4 KiB beside the tables.
+    /// Settings that leave room for about `segments` segments of 4 KiB besides the tables.
     static func configuration(_ disk: DiskConfiguration, segments: Int) -> StoreConfiguration {
         var configuration = StoreConfiguration(memoryBytes: 1 << 18, itemBytesMax: 6000, tombstoneBytesMax: 8192)
         configuration.disk = disk

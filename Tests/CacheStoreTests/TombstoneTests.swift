@@ -23,7 +23,7 @@ import Testing
             _ = bench.run(Request(.delete, key))
             keys[Slice.index(of: bench.hasher(Array(key.utf8)))]?.append(key)
         }
-        // The held ones at the head do not hide the others behind them.
+        // Held tombstones at the head of the queue do not block those behind them.
         for _ in 0..<50 { bench.shard.advance(now: at(1_100_000), budget: 8) }
         #expect(keys[5]?.isEmpty == false && keys[6]?.isEmpty == false)
         for key in keys[5] ?? [] { #expect(bench.peeked(key)?.isTombstone == true) }
@@ -66,7 +66,7 @@ import Testing
         for index in 0..<100 {
             #expect((bench.peeked("key \(index)") != nil) == (index >= 100 - held))
         }
-        // One that was old enough raises nothing.
+        // Dropping a tombstone that is old enough does not raise the floor.
         let floor = bench.row.floor
         for index in 0..<held { _ = bench.run(Request(.delete, "new \(index)"), at: 1_060_000) }
         #expect(bench.row.floor == floor)
@@ -93,13 +93,13 @@ import Testing
         bench.shard.advance(now: at(1_070_000), budget: 100)
         #expect(bench.peeked("a")?.version == 1 << 50)
         #expect(bench.row.newest == 1 << 50)
-        // As a replica: an item put over it takes its place.
+        // On a replica, a replicated item replaces the tombstone.
         let entry = Entry(key: [97], value: [1], version: 1 << 51, unique: 3)
         let isStored = put(entry, into: &bench.shard, hash: bench.hasher([97]), now: at(1_070_000))
         #expect(isStored)
         #expect(bench.peeked("a") == entry)
         #expect(bench.shard.statistics.tombstones == 0)
-        // And a tombstone may be put.
+        // A tombstone can be replicated too.
         let tombstone = Entry(key: [97], version: 1 << 52, isTombstone: true)
         let hasTombstone = put(tombstone, into: &bench.shard, hash: bench.hasher([97]), now: at(1_070_000))
         #expect(hasTombstone)

@@ -3,12 +3,12 @@ import Testing
 
 @testable import CacheStore
 
-/// What a single call costs, in records looked at and bytes moved, and what memory a long life leaves in use. Counted,
-/// not timed: the same everywhere.
+/// The cost of one call, in records visited and bytes moved, and the memory in use after a long run. The tests count
+/// instead of timing, so results are the same on every machine.
 @Suite struct WorkTests {
-    /// What a store of one record may make cleaning look at while it keeps ahead of the stores.
+    /// How many records the cleaner may visit for one write while it stays ahead of the writes.
     private func step(_ bytes: Int) -> Int {
-        // The last batch of sixteen may go beyond.
+        // The last batch of sixteen may exceed the limit.
         Cleaner.stepRecords + Cleaner.passedPerByte * bytes / Record.headerBytes + 16
     }
 
@@ -17,7 +17,7 @@ import Testing
         var random = Xoshiro256(seed: UInt64(megabytes))
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: megabytes << 20))
         let layout = bench.shard.items.layout
-        // The smallest records come first: as many as can be in a segment.
+        // Start with the smallest records, so that each segment holds as many as possible.
         let count = (megabytes << 20) / 50
         for number in 0..<count { _ = bench.run(Request(.set, "k\(number)", "v")) }
         let recordsInSegment = layout.segmentBytes / Record.headerBytes
@@ -37,7 +37,7 @@ import Testing
                 #expect(Int(bench.shard.statistics.movedBytes - moved) <= 3 * layout.segmentBytes)
                 if records > step { over += 1 }
             }
-            // Where several open segments are full at once, one of the stores waits for a segment.
+            // If several open segments fill at once, one of the writes waits for a segment.
             #expect(over * 50 <= stores, "\(over) stores of at most \(bytesMax) bytes cleaned more than their step")
         }
         #expect(bench.shard.statistics.evictions > 0 && bench.shard.faults().isEmpty)
@@ -99,7 +99,7 @@ import Testing
         #expect(bench.shard.statistics.items == 0 && turns >= 300)
     }
 
-    /// Sizes as a generation of overwrites has them.
+    /// Distributions of value sizes; each generation of overwrites uses one.
     private static let generations: [@Sendable (inout Xoshiro256) -> Int] = [
         { Int.random(in: 50...100, using: &$0) },
         { Int.random(in: 1...400, using: &$0) },
@@ -114,13 +114,13 @@ import Testing
         var random = Xoshiro256(seed: seed)
         let configuration = StoreConfiguration(memoryBytes: 1 << 20)
         var bench = Bench(configuration: configuration)
-        // More than there is room for, whatever the sizes.
+        // More keys than fit, whatever their sizes.
         let count = 15_000
         var leastShare = 100
         var full = 0
         for generation in 0..<24 {
             let size = Self.generations[Int.random(in: 0..<Self.generations.count, using: &random)]
-            // In the order of the keys, or at random; a part is left as it was.
+            // Overwrite in key order or at random, and leave some keys unchanged.
             let isInOrder = Bool.random(using: &random)
             let evictions = bench.shard.statistics.evictions
             for turn in 0..<count / 2 {
@@ -133,7 +133,7 @@ import Testing
             let statistics = bench.shard.statistics
             let label = Comment(rawValue: "seed \(seed), generation \(generation)")
             #expect(statistics.memoryUsedBytes <= configuration.memoryBytes, label)
-            // Only where items have to leave does it matter what else takes room.
+            // Overhead matters only while items are being evicted.
             guard statistics.evictions > evictions else { continue }
             let held = statistics.bytes + statistics.indexBytes + configuration.fixedBytes(sliceCount: 1)
             leastShare = min(leastShare, held * 100 / configuration.memoryBytes)
@@ -143,6 +143,6 @@ import Testing
         #expect(bench.shard.statistics.movedBytes > 0 && bench.shard.faults().isEmpty)
     }
 
-    /// The part of the memory that items and what finds them take at least, in hundredths, when there is no room left.
+    /// The minimum percentage of a full store's memory that items and their index take.
     private static let liveShareMin = 70
 }

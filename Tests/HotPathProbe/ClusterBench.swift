@@ -7,7 +7,7 @@ import PeerProtocol
 import Reactor
 import SliceTable
 
-/// What a node did for a client's requests, beside the work itself.
+/// A node's overhead for a client's requests: allocations and reference counting.
 struct Toll {
     var allocations: UInt = 0
     var references: UInt = 0
@@ -21,14 +21,14 @@ struct Toll {
     }
 }
 
-/// A node whose frames the probe carries.
+/// A node whose frames the probe delivers.
 private final class BenchNode {
     let number: PeerNumber
     let nodeGeneration: NodeGeneration
     let shards: ShardTable
     let plane: UnsafeMutablePointer<DataPlane>
     let turn: UnsafeMutablePointer<Turn>
-    /// Frames on their way here, and from whom.
+    /// Frames in flight to this node, and their senders.
     var arriving = ByteBuffer(capacity: 1 << 16)
     var origins: [(peer: PeerNumber, end: Int)] = []
     var toll = Toll()
@@ -60,7 +60,7 @@ private final class BenchNode {
         NodeGeneration(node: NodeID(high: 0, low: UInt64(number)), generation: 1)
     }
 
-    /// Takes all that has arrived.
+    /// Processes all frames that have arrived.
     func receive() {
         var start = 0
         for (peer, end) in origins {
@@ -87,7 +87,7 @@ private final class BenchNode {
         }
     }
 
-    /// Gives the data plane what shards have answered, as the worker does.
+    /// Passes the shards' completions to the data plane, as the worker does.
     private func complete() {
         while !turn.pointee.completions.isEmpty {
             turn.pointee.exchangeCompletions(with: &completions)
@@ -97,7 +97,7 @@ private final class BenchNode {
     }
 }
 
-/// Three nodes: a client asks the first, the second has the slices, the third has their replicas.
+/// Three nodes: the first is the client's coordinator, the second the primary, and the third the replica.
 final class ClusterBench {
     private let nodes: [BenchNode]
     private let session = ClientSession(token: 0, itemBytesMax: 1 << 20)
@@ -151,7 +151,7 @@ final class ClusterBench {
         run()
     }
 
-    /// Carries frames until there are none.
+    /// Delivers frames until none are left.
     private func run() {
         var isMoving = true
         while isMoving {
@@ -176,7 +176,7 @@ final class ClusterBench {
         }
     }
 
-    /// Asks the first node, and returns how many bytes the answers had.
+    /// Sends requests to the first node, and returns the size of the replies in bytes.
     func ask(_ bytes: UnsafeRawBufferPointer) -> Int {
         let first = nodes[0]
         first.toll.count { _ = first.plane.pointee.receive(bytes, session: session, &first.turn.pointee) }
@@ -188,7 +188,7 @@ final class ClusterBench {
         return answered
     }
 
-    /// What each node has paid since the last time.
+    /// Each node's overhead since the last call.
     func takeTolls() -> [Toll] {
         defer { for node in nodes { node.toll = Toll() } }
         return nodes.map(\.toll)

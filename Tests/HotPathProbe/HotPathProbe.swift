@@ -6,14 +6,13 @@ import Glibc
 import PeerProtocol
 import Reactor
 
-// What a local hit costs beside the work itself: how often memory is allocated and references are counted between a
-// client's bytes and the answer. Both must be 0, and stay 0. To be run from a release build: without optimisation Swift
-// counts references everywhere.
+// Measures the overhead of a local hit: the allocations and reference-count operations between a client's bytes and the
+// reply. Both must be 0. Run it from a release build, because unoptimised Swift counts references everywhere.
 //
-// Prints a line for each case, with its instructions' share of time as nanoseconds for orientation, and exits with 1
-// where something was counted.
+// Prints a line for each case, with its time in nanoseconds as a rough guide, and exits with 1 if it counted any
+// overhead.
 
-/// The locks of a node, as the runtime has them.
+/// A node's locks, the same as in the runtime.
 final class Locks: ShardLocks {
     private let locks: LockArray
 
@@ -33,7 +32,7 @@ private final class Bench {
     let plane: UnsafeMutablePointer<DataPlane>
     let turn: UnsafeMutablePointer<Turn>
     let session = ClientSession(token: 0, itemBytesMax: 1 << 20)
-    /// Kept for ever, and not counted when they are looked at.
+    /// Never released, and unmanaged so that accessing them counts no references.
     let sessions = (0..<16).map { Unmanaged.passRetained(ClientSession(token: $0, itemBytesMax: 1 << 20)) }
 
     init() {
@@ -72,7 +71,7 @@ private final class Bench {
         turn.pointee.removeAll()
     }
 
-    /// Gives the session what a client sent, takes the answers, and forgets them; how many bytes they had.
+    /// Passes a client's bytes to the session, discards the replies, and returns their size in bytes.
     func ask(_ bytes: UnsafeRawBufferPointer) -> Int {
         let consumed = plane.pointee.receive(bytes, session: session, &turn.pointee)
         guard consumed == bytes.count else {
@@ -85,7 +84,7 @@ private final class Bench {
         return answered
     }
 
-    /// Has each of several sessions say the same, together with the others; how many bytes the answers had.
+    /// Passes the same bytes to several sessions in one batch, and returns the size of the replies in bytes.
     func askTogether(_ bytes: UnsafeRawBufferPointer) -> Int {
         for session in sessions {
             let isGathered = session._withUnsafeGuaranteedRef { plane.pointee.gather(bytes, $0) }
@@ -116,13 +115,13 @@ func complain(_ text: String) { _ = Glibc.write(2, text + "\n", text.utf8.count 
 
 private struct Case {
     var name: String
-    /// One read of a client.
+    /// The bytes of one read from a client's socket.
     var says: String
     /// How many keys are in it.
     var keys: Int
-    /// How long the answer is; 0 is not looked at.
+    /// The expected length of the reply; 0 skips the check.
     var hears: Int
-    /// Whether several clients say it at once.
+    /// Whether several clients send it at once.
     var isShared = false
 }
 
@@ -191,7 +190,7 @@ private enum HotPathProbe {
         }
     }
 
-    /// References that a request counts for a reason.
+    /// Reference-count operations that are permitted, each with its reason.
     private static let exceptions = [
         (
             place: "asker", requests: ["get", "set"], references: UInt(3),
@@ -200,7 +199,7 @@ private enum HotPathProbe {
         )
     ]
 
-    /// Requests that another node answers: what each of the three nodes pays. Returns how many pay more than they may.
+    /// Measures the overhead of forwarded requests on each of the three nodes. Returns how many exceed their limit.
     private static func measureForwarded() -> Int {
         let bench = ClusterBench()
         let rounds = 10_000
@@ -210,7 +209,7 @@ private enum HotPathProbe {
             ("get", "get \(key(0))\r\n", "VALUE \(key(0)) 0 100\r\n\(value)\r\nEND\r\n".utf8.count),
         ] {
             Array(says.utf8).withUnsafeBytes { bytes in
-                // What grows to its size has it then.
+                // Warm up, so that buffers reach their final size.
                 for _ in 0..<100 { _ = bench.ask(bytes) }
                 _ = bench.takeTolls()
                 var answered = 0
@@ -233,7 +232,7 @@ private enum HotPathProbe {
         return failures
     }
 
-    /// Whether what allocates, and what is copied by reference, shows: a probe that never fails is none.
+    /// Checks that the counters detect allocations and retains, so that the probe is able to fail.
     private static func doesCount() -> Bool {
         var kept: [ClientSession] = []
         kept.reserveCapacity(8)
@@ -250,7 +249,7 @@ private enum HotPathProbe {
         _ item: Case,
         _ rounds: Int
     ) -> (allocations: UInt, references: UInt, nanoseconds: UInt64) {
-        // Once before: what grows to its size has it then.
+        // Warm up once, so that buffers reach their final size.
         var answered = item.isShared ? bench.askTogether(bytes) : bench.ask(bytes)
         if item.hears != 0, answered != item.hears {
             complain("\(item.name): \(answered) bytes of answers instead of \(item.hears)")

@@ -14,7 +14,7 @@ func packet(
 ) -> [UInt8] {
     var bytes: [UInt8] = [magic, opcode]
     bytes += bigEndian(UInt16(keyLength ?? key.utf8.count))
-    // The data type and the bucket, which mean nothing, and an opaque number with a byte of each kind.
+    // The data type and the vbucket, which are ignored, and an opaque that contains 0xff, LF, CR and a space.
     bytes += [UInt8(extrasLength ?? extras.count), 0x0a, 0x0a, 0x80]
     bytes += bigEndian(UInt32(bodyLength ?? extras.count + key.utf8.count + value.utf8.count))
     bytes += bigEndian(UInt32(0xff_0a_0d_20)) + bigEndian(unique)
@@ -25,10 +25,10 @@ func bigEndian(_ number: some FixedWidthInteger) -> [UInt8] {
     withUnsafeBytes(of: number.bigEndian) { Array($0) }
 }
 
-/// What storage commands carry.
+/// The extras of storage commands.
 private func stored(flags: UInt32, exptime: UInt32) -> [UInt8] { bigEndian(flags) + bigEndian(exptime) }
 
-/// What incr and decr carry.
+/// The extras of incr and decr.
 private func counted(_ delta: UInt64, initial: UInt64, exptime: UInt32) -> [UInt8] {
     bigEndian(delta) + bigEndian(initial) + bigEndian(exptime)
 }
@@ -142,12 +142,12 @@ enum BinaryCorpus {
         Example(packet(0x17), "quit quiet"),
     ]
 
-    /// memcached skips key and extras of an unknown request twice and loses the stream; here it is kept.
+    /// memcached skips the key and extras of an unknown request twice and loses its place; Henge does not.
     static let refused: [Example] = [
         Example(packet(0x1b), "unknownCommand")
     ]
 
-    /// Refused, and their bodies skipped.
+    /// Requests that are refused, and whose bodies are skipped.
     static let skipped: [[UInt8]] = [
         packet(0x1b, extras: [0, 0, 0, 1]),
         packet(0x30, key: "a", extras: [1], value: "xyz"),
@@ -155,7 +155,7 @@ enum BinaryCorpus {
         packet(0xff, value: String(repeating: "v", count: 2000)),
     ]
 
-    /// Answered, and closed behind the answer.
+    /// Requests that get an error, after which the connection closes.
     static let broken: [(packet: [UInt8], error: ErrorReply)] = [
         // The lengths contradict each other.
         (packet(0x00, key: "a", bodyLength: 0), .unknownCommand),
@@ -164,7 +164,7 @@ enum BinaryCorpus {
         (packet(0x00, key: "a", bodyLength: 1_073_741_825), .badCommandLine),
         (packet(0x00, key: key251), .badCommandLine),
         (packet(0x99, key: key251), .badCommandLine),
-        // A key too many or too few.
+        // An unexpected or missing key.
         (packet(0x00), .badCommandLine),
         (packet(0x01, extras: [0, 0, 0, 0, 0, 0, 0, 0], value: "x"), .badCommandLine),
         (packet(0x04), .badCommandLine),
@@ -177,7 +177,7 @@ enum BinaryCorpus {
         (packet(0x0a, key: "a"), .badCommandLine),
         (packet(0x0b, key: "a"), .badCommandLine),
         (packet(0x20, key: "a"), .badCommandLine),
-        // Other extras.
+        // Extras of the wrong length.
         (packet(0x00, key: "a", extras: [0, 0, 0, 0]), .badCommandLine),
         (packet(0x01, key: "a", extras: [0, 0, 0, 0]), .badCommandLine),
         (packet(0x05, key: "a", extras: [0, 0, 0, 0]), .badCommandLine),
@@ -187,7 +187,7 @@ enum BinaryCorpus {
         (packet(0x10, extras: [0, 0, 0, 0]), .badCommandLine),
         (packet(0x1c, key: "a"), .badCommandLine),
         (packet(0x21, key: "PLAIN", extras: [0]), .badCommandLine),
-        // A value too many. memcached reads that of stat, touch and gat as the next request.
+        // An unexpected value. For stat, touch and gat, memcached reads it as the next request.
         (packet(0x00, key: "a", value: "x"), .badCommandLine),
         (packet(0x04, key: "a", value: "x"), .badCommandLine),
         (packet(0x05, key: "a", extras: [UInt8](repeating: 0, count: 20), value: "x"), .badCommandLine),

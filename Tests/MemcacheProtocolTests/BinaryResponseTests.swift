@@ -8,7 +8,7 @@ private func packets(_ write: (inout ByteBuffer) -> Void) -> [UInt8] {
     return buffer.array()
 }
 
-/// An answer to the request of `style(opcode)`, each part packets out.
+/// The expected response to the request of `style(opcode)`, built field by field.
 private func answer(
     _ opcode: UInt8,
     status: UInt16 = 0,
@@ -100,7 +100,7 @@ private func style(_ opcode: UInt8) -> ReplyStyle {
             (.nonNumericValue, .nonNumericValue), (.flushNotAllowed, .authenticationFailed),
         ]
         for (error, status) in cases { #expect(error.binaryStatus == status, "\(error)") }
-        // What memcached does not know is said in words.
+        // An error that memcached does not have carries an explanatory text.
         #expect(
             packets { BinaryResponse.error(style(0x01), .noPrimary, to: &$0) }
                 == answer(0x01, status: 0x82, value: Array("no node holds this key now; try again".utf8))

@@ -1,4 +1,4 @@
-/// Bytes in, steps out. The inputs are also what splitting and mutation start from.
+/// An input and its expected parser steps. The split and mutation tests also start from these inputs.
 struct Example: Sendable, CustomStringConvertible {
     let input: [UInt8]
     let steps: [String]
@@ -78,7 +78,7 @@ enum Corpus {
     ]
 
     static let storageErrors: [Example] = [
-        // No length, nothing skipped.
+        // Without a length, nothing is skipped.
         Example("set\r\n", "badCommandLine"),
         Example("set a\r\n", "badCommandLine"),
         Example("set a 0 0\r\nversion\r\n", "badCommandLine", "version"),
@@ -100,7 +100,7 @@ enum Corpus {
         Example("cas a 0 0 1 x\r\na\r\nversion\r\n", "badCommandLine", "skip 3", "version"),
         Example("cas a 0 0 1 -1\r\na\r\nversion\r\n", "badCommandLine", "skip 3", "version"),
         Example("cas a 0 0 1\r\na\r\nversion\r\n", "badCommandLine", "skip 3", "version"),
-        // The line end behind the block.
+        // A bad line end after the block.
         Example("set a 0 0 1\r\nabcd\r\n", "badDataChunk", "badCommandLine"),
         Example("set a 0 0 3\r\na\r\nversion\r\n", "badDataChunk", "unknownCommand"),
         Example("set a 0 0 1\r\na\n\nversion\r\n", "badDataChunk", "version"),
@@ -188,14 +188,14 @@ enum Corpus {
         Example("set a 0 0 1 noreply x\r\nx\r\n", "set a flags 0 exptime 0 <x>"),
         Example("set a 0 0 1 NOREPLY\r\nx\r\n", "set a flags 0 exptime 0 <x>"),
         Example("set a 0 0 1 noreplyx\r\nx\r\n", "set a flags 0 exptime 0 <x>"),
-        // Silenced: what is wrong after the length was read.
+        // noreply silences errors that are found after the length was read.
         Example("set \(key251) 0 0 1 noreply\r\nx\r\n", "badCommandLine quiet", "skip 3"),
         Example("set a x 0 1 noreply\r\nx\r\n", "badCommandLine quiet", "skip 3"),
         Example("add a 0 x 1 noreply\r\nx\r\n", "badCommandLine quiet", "skip 3"),
         Example("cas a 0 0 1 noreply\r\nx\r\n", "badCommandLine quiet", "skip 3"),
         Example("cas a 0 0 1 x noreply\r\nx\r\n", "badCommandLine quiet", "skip 3"),
         Example("set a 0 0 1 noreply\r\nxyz\r\n", "badDataChunk quiet", "badCommandLine"),
-        // Answered: no length.
+        // Without a valid length, the error is sent despite noreply.
         Example("set a 0 noreply\r\n", "badCommandLine"),
         Example("set a 0 0 noreply\r\n", "badCommandLine"),
         Example("set a 0 0 x noreply\r\n", "badCommandLine"),
@@ -272,7 +272,7 @@ enum Corpus {
         Example("quit now\r\n", "quit"),
     ]
 
-    /// ElastiCache's, which memcached does not know.
+    /// ElastiCache's commands, which memcached does not have.
     static let configuration: [Example] = [
         Example("config get cluster\r\n", "configuration"),
         Example("config  get cluster 1 \r\n", "configuration"),

@@ -4,7 +4,7 @@ import Testing
 @testable import MemcacheProtocol
 
 @Suite struct LineCursorTests {
-    /// Bytes that a search by whole words could take for a space: its neighbours, and those that differ in the high bit.
+    /// Bytes that a word-at-a-time search could mistake for a space: its neighbours, and high-bit variants.
     private static let bytes: [UInt8] = [0x20, 0x20, 0x1f, 0x21, 0x00, 0x01, 0x61, 0xa0, 0xa1, 0xff]
 
     @Test func `tokens are what stands between spaces, wherever the line ends within the bytes`() {

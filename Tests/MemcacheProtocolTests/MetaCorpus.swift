@@ -5,7 +5,7 @@ private let named250 = "kkk...(250)"
 private let encoded248 = String(repeating: "a", count: 248)
 
 extension Corpus {
-    /// Meta requests. All leave the connection open and nothing pending, as the classic ones, with which they mix.
+    /// Meta requests. Like the classic ones, with which they mix, all leave the connection open and nothing pending.
     static let meta =
         metaGet + metaSet + metaSetErrors + metaDelete + metaArithmetic + metaOthers + metaFlags + metaNumbers
         + metaKeys
@@ -39,7 +39,7 @@ extension Corpus {
         Example("mg a v N0 E0\r\n", "meta metaGet a creates 0 ?value"),
         // Nothing is created, so nothing gets the CAS unique.
         Example("mg a v E99\r\n", "meta metaGet a ?value"),
-        // Without meaning here.
+        // These flags are ignored by this command.
         Example("mg a v x I MS J5 D7 F3\r\n", "meta metaGet a ?value"),
         Example("mg noreply v\r\n", "meta metaGet noreply ?value"),
         Example("mg\r\n", "badCommandLine"),
@@ -77,12 +77,12 @@ extension Corpus {
             "ms a 1 C3 E18446744073709551615\r\nx\r\n",
             "meta cas a flags 0 exptime 0 unique 3 setsUnique 18446744073709551615 <x>"
         ),
-        // Without meaning here.
+        // These flags are ignored by this command.
         Example("ms a 1 v f t h l u x R5 J1 D1\r\nx\r\n", "meta set a flags 0 exptime 0 <x>"),
     ]
 
     static let metaSetErrors: [Example] = [
-        // No length, or no flag at all: nothing skipped.
+        // Without a length, or with a token that cannot be a flag, nothing is skipped.
         Example("ms\r\n", "badCommandLine"),
         Example("ms a\r\nversion\r\n", "badCommandLine", "version"),
         Example("ms a x\r\nversion\r\n", "badCommandLine", "version"),
@@ -94,7 +94,7 @@ extension Corpus {
         Example("ms a 7 q {\r\nversion\r\n", "badCommandLine", "version"),
         Example("ms \(key251) 7 T0 !\r\nversion\r\n", "badCommandLine", "version"),
         Example("ms a 7 f f \u{e9}\r\nversion\r\n", "badCommandLine", "version"),
-        // The block is skipped, and q does not silence.
+        // The block is skipped, and q does not silence the error.
         Example("ms \(key251) 7 q\r\nversion\r\nmn\r\n", "badCommandLine", "skip 9", "meta noop"),
         Example("ms a 7 q 1\r\nversion\r\nmn\r\n", "invalidFlag", "skip 9", "meta noop"),
         Example("ms a 7 T0 T0\r\nversion\r\nmn\r\n", "duplicateFlag", "skip 9", "meta noop"),
@@ -111,7 +111,7 @@ extension Corpus {
             "meta noop"
         ),
         Example("ms a 0 MX\r\n\r\nmn\r\n", "invalidSetMode", "skip 2", "meta noop"),
-        // The line end behind the block.
+        // A bad line end after the block.
         Example("ms a 1 q\r\nabcd\r\n", "badDataChunk", "badCommandLine"),
         Example("ms a 3 T0\r\na\r\nversion\r\n", "badDataChunk", "unknownCommand"),
         Example("ms a 1\r\na\n\nversion\r\n", "badDataChunk", "version"),
@@ -155,7 +155,7 @@ extension Corpus {
         Example("ma a f s h l u x I F1 R1\r\n", "meta increment a 1"),
         Example("ma\r\n", "badCommandLine"),
         Example("ma a !\r\n", "badCommandLine"),
-        // One message for the rest.
+        // All other errors share one message.
         Example("ma \(key251)\r\n", "invalidOrDuplicateFlag"),
         Example("ma a a\r\n", "invalidOrDuplicateFlag"),
         Example("ma a v v\r\n", "invalidOrDuplicateFlag"),
@@ -198,7 +198,7 @@ extension Corpus {
         ),
     ]
 
-    /// What mg says to flags; ms and md say the same.
+    /// How mg handles flags; ms and md do the same.
     static let metaFlags: [Example] = [
         Example("mg a P L\r\n", "meta metaGet a valueless"),
         Example("mg a Pany Lthing v\r\n", "meta metaGet a ?value"),
@@ -211,7 +211,7 @@ extension Corpus {
         ),
         Example("mg a O12345678901234567890123456789012\r\n", "opaqueTooLong"),
         Example("mg a O12345678901234567890123456789012 q Tx\r\n", "badToken"),
-        // The first byte of each is looked at before all else.
+        // The first byte of each flag is checked before anything else.
         Example("mg a !\r\n", "badCommandLine"),
         Example("mg a v v @\r\n", "badCommandLine"),
         Example("mg a a \u{0}\r\n", "badCommandLine"),
@@ -228,7 +228,7 @@ extension Corpus {
         Example("mg a noreply\r\n", "invalidFlag"),
         Example("mg a v q v\r\n", "duplicateFlag"),
         Example("mg a O1 O2\r\n", "duplicateFlag"),
-        // An unknown or repeated flag stops the reading, what is wrong with arguments does not.
+        // An unknown or repeated flag stops the parsing; a bad argument does not.
         Example("mg a a v v\r\n", "invalidFlag"),
         Example("mg a v v a\r\n", "duplicateFlag"),
         Example("mg a Tx v v\r\n", "duplicateFlag"),

@@ -81,7 +81,7 @@ import Testing
 
 @Suite struct MetaReturnsTests {
     @Test func `flags come out in the order in which they went in`() {
-        // Of the nine, a request has at most eight: t is one letter for two.
+        // A request has at most eight of the nine flags, because the letter t stands for two of them.
         let flags = MetaReturns.Flag.allCases.filter { $0 != .secondsLeftBefore }
         for order in [flags, flags.reversed(), Array(flags[3...]), []] {
             var returns = MetaReturns()

@@ -40,7 +40,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
     @Test func `pipelined requests come out the same however they are cut`() {
         let pipeline = Corpus.all.flatMap(\.input)
         let whole = StepTrace.of(pipeline)
-        // Skips at the end of one example and the start of the next never meet: each ends in another step.
+        // Skips of neighbouring examples never merge, because each example ends with another kind of step.
         #expect(whole == Corpus.all.flatMap(\.steps))
         #expect(StepTrace.of(pipeline, cutAt: Array(0...pipeline.count)) == whole)
         let seed: UInt64 = 0x70a2_51
@@ -117,7 +117,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
                     == ["objectTooLarge delete k", "skip 43", "version"]
             )
         }
-        // Of an encoded key the decoded bytes count, here one.
+        // For a base64 key the decoded length counts, here one byte.
         #expect(
             StepTrace.of(bytes("ms YQ== 40 b\r\n\(block.dropLast())\r\n"), itemBytesMax: 100)
                 == ["meta set YQ== flags 0 exptime 0 encoded <\(block.dropLast())>"]
@@ -163,9 +163,9 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         #expect(trace.finished() == ["objectTooLarge delete k", "skip 102", "version"])
     }
 
-    // MARK: Beginning anew
+    // MARK: Rewinding
 
-    /// The parser is always somewhere else when the caller goes back to the second request.
+    /// Each input leaves the parser in a different state before the caller rewinds to the second request.
     @Test(arguments: [
         "", "get", "set a 0 0 5\r\nab", "GET / HTTP/1.1\r\n", "set k 0 0 100\r\nvvv", "ms k 5 MX\r\nab",
     ])
@@ -177,7 +177,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         [], [0x80], packet(0x99, value: "abc"), packet(0x99, bodyLength: 3), packet(0x00), packet(0x00, magic: 0),
     ])
     func `a binary parser that is rewound reads the same again`(rest: [UInt8]) {
-        // Read as text, this would be something else.
+        // The text parser would read these bytes differently.
         expectTheSame(first: packet(0x0b), second: packet(0x00, key: "\r\nget a\r\n") + rest)
     }
 
@@ -192,7 +192,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         #expect(trace.finished() == once + once.dropFirst())
     }
 
-    // MARK: What closes
+    // MARK: Input that closes the connection
 
     @Test(arguments: [
         "GET / HTTP/1.1\r\n", "POST /x HTTP/1.0\n", "HTTP/1.1\r\n", "foo HTTP/\r\n", " GET / HTTP/1.1  \r\n",
@@ -253,7 +253,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         #expect(trace.finished() == ["close"])
     }
 
-    // MARK: Strangers
+    // MARK: Fuzz input
 
     @Test func `random and mutated bytes never trap, and every step makes progress`() {
         let seed: UInt64 = 0x5eed_0001

@@ -2,7 +2,7 @@ import ClusterCore
 import MemcacheProtocol
 import Testing
 
-/// What a parser made of some bytes, in words: one line a step, neighbouring skips added up, waiting left out.
+/// A parser's steps as text, one line each. Adjacent skips are added up, and waits are left out.
 struct StepTrace {
     private(set) var lines: [String] = []
     private(set) var isClosed = false
@@ -14,7 +14,7 @@ struct StepTrace {
         parser = RequestParser(itemBytesMax: itemBytesMax, keysLineBytesMax: keysLineBytesMax)
     }
 
-    /// The trace of `bytes`, cut at the given offsets, which rise.
+    /// The trace of `bytes`, split at the given ascending offsets.
     static func of(_ bytes: [UInt8], cutAt cuts: [Int] = [], itemBytesMax: Int = 1_048_576) -> [String] {
         var trace = StepTrace(itemBytesMax: itemBytesMax)
         var start = 0
@@ -25,7 +25,7 @@ struct StepTrace {
         return trace.finished()
     }
 
-    /// Behaves as a connection does: keeps what is not consumed and asks until nothing is left to do.
+    /// Acts as a connection does: keeps unconsumed bytes, and calls the parser until it needs more.
     mutating func receive(_ chunk: ArraySlice<UInt8>) {
         if isClosed { return }
         pending.append(contentsOf: chunk)
@@ -41,7 +41,7 @@ struct StepTrace {
         pending.removeFirst(offset)
     }
 
-    /// Begins anew at the start of a request; the next bytes are the ones from there.
+    /// Rewinds to the start of a request; the next bytes must begin there.
     mutating func rewind() {
         lines = finished()
         pending = []
@@ -113,7 +113,7 @@ private func describe(_ refusal: Refusal) -> String {
     return "\(binary)\(refusal.error)\(refusal.quiet ? " quiet" : "")\(refusal.closes ? " closes" : "")"
 }
 
-/// What a binary answer repeats.
+/// The fields that a binary response echoes.
 private func answered(_ style: ReplyStyle) -> String {
     "\(String(style.opcode, radix: 16))/\(String(style.opaque, radix: 16))"
 }
@@ -163,7 +163,7 @@ private func describe(_ request: Request, _ bytes: UnsafeRawBufferPointer) -> St
     return (words + wishes(request.style, bytes)).joined(separator: " ")
 }
 
-/// What a request demands beyond its command, each with its number.
+/// A request's optional parameters, each with its value.
 private func parameters(of request: Request) -> [String] {
     let parameters = request.parameters
     let named: [(OperationParameters.Options, String)] = [
@@ -179,7 +179,7 @@ private func parameters(of request: Request) -> [String] {
     return words
 }
 
-/// What a client wants to be told.
+/// The fields that the client wants in the reply.
 private func wishes(_ style: ReplyStyle, _ bytes: UnsafeRawBufferPointer) -> [String] {
     var words: [String] = []
     if style.wantsValue { words.append("?value") }

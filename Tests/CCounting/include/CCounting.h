@@ -1,19 +1,19 @@
-// Counts what a process allocates, and what Swift counts references for. For tests: linking it replaces malloc.
+// Counts a process's allocations and Swift's retains and releases. For tests only: linking it replaces malloc.
 
 #ifndef CCOUNTING_H
 #define CCOUNTING_H
 
 struct ccounting_counts {
-    // Calls of malloc, calloc, realloc and their aligned kin.
+    // Calls of malloc, calloc, realloc and their aligned variants.
     unsigned long allocations;
-    // Calls of swift_retain and swift_release, single and by the number, for an object.
+    // Calls of swift_retain and swift_release for an object, including their _n variants.
     unsigned long references;
 };
 
-// Begins to count, from 0, what the calling thread does. Not around strings: the runtime's seam takes the bits of a
-// short one for an object (Swift 6.3).
+// Starts counting from 0 on the calling thread. Do not use it around strings: the runtime's hook mistakes the bits of a
+// short string for an object (Swift 6.3).
 void ccounting_start(void);
-// Ends counting and says what was counted.
+// Stops counting and returns the counts.
 struct ccounting_counts ccounting_stop(void);
 
 #endif
