@@ -3,7 +3,7 @@ import Testing
 
 @testable import Accounts
 
-/// A desk with its clock, and passwords that cost nothing to compare.
+/// A `LoginDesk` with a clock, and passwords that are compared without hashing.
 private final class Reception {
     static let right = Array("right".utf8)
     static let users: Users = {
@@ -32,7 +32,7 @@ private final class Reception {
         return desk.submit(attempt, now: now)
     }
 
-    /// Compares the next without the price of a hash.
+    /// Finishes the next comparison without computing a hash.
     func finishNext() -> [LoginDesk.Ending]? {
         guard let comparison = desk.next() else { return nil }
         let credential = comparison.password == Self.right ? comparison.candidates.first : nil
@@ -60,7 +60,7 @@ private final class Reception {
     @Test func `what was right is known again, until its line is gone`() throws {
         #expect(reception.submit("right") == .waits)
         #expect(reception.submit("right", from: 2) == .waits)
-        // All who wait with the same password hear at once.
+        // All logins that wait with the same password finish together.
         #expect(reception.finishNext()?.map(\.credential?.user.name) == ["app", "app"])
         #expect(reception.submit("right", from: 3) == .accepted(Reception.users.credentials[0]))
         #expect(reception.submit("right", name: "other") == .waits)
@@ -76,7 +76,7 @@ private final class Reception {
         for number in 0..<GuessCounter.guessesMax { #expect(reception.submit("guess \(number)") == .waits) }
         #expect(reception.submit("one more") == .waits)
         for _ in 1..<GuessCounter.guessesMax { #expect(reception.finishNext()?.count == 1) }
-        // With the tenth all that waits is refused.
+        // The tenth wrong guess also refuses all waiting logins.
         #expect(reception.finishNext()?.count == 2)
         #expect(reception.submit("another") == .refused)
         #expect(reception.submit("right") == .accepted(Reception.users.credentials[0]))

@@ -4,7 +4,7 @@ import Testing
 
 @testable import AdminServer
 
-/// Asks a router as somebody from somewhere.
+/// Sends requests to a router with a given identity and address.
 private struct Visitor {
     static let tokens = Role.allCases.map { role in (role, Tokens.text(of: [UInt8](repeating: role.byte, count: 32))) }
 
@@ -111,7 +111,7 @@ private let operating = changes.prefix(6)
         #expect(
             found[0].result == "done" && found[1].result == "operate has the role operate, but this request needs admin"
         )
-        // However many tries there are, what was done stays.
+        // Refused attempts never push a completed change out of the list.
         for index in 0...AdminGate.changesMax {
             var attempt = found[1]
             attempt.what = "\(index)"

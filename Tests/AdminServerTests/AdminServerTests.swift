@@ -155,7 +155,7 @@ private func get(
     }
 }
 
-/// Where an answer waits until it is told to go on.
+/// Holds a response until the test releases it.
 private actor Barrier {
     private var waiting: CheckedContinuation<Void, Never>?
 

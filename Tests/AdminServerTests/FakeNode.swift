@@ -1,7 +1,7 @@
 import AdminServer
 import ClusterCore
 
-/// A node that answers what it is told to.
+/// A node whose responses the test sets.
 struct FakeNode: NodeAdministration {
     var report = FakeNode.status()
     var isLive = true

@@ -14,7 +14,7 @@ import Testing
         var leases: [Instant]
         var rules: ClusterRules = .all
         var latency: UInt64 = 0
-        /// If set, only the first so many nodes vote.
+        /// If set, only this many nodes vote, starting with the first.
         var voterCount: Int?
         var steps = 0
         var elapsed: Int64 = 1000

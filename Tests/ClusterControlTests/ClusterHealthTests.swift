@@ -4,7 +4,7 @@ import Testing
 @testable import ClusterControl
 
 @Suite struct ClusterHealthTests {
-    /// Nodes of which each pair in a row has slices, all of them voters.
+    /// A cluster in which each run of `ownerCount` consecutive nodes shares slices. By default all nodes vote.
     private static func cluster(_ count: Int, ownerCount: Int = 2, votes: Int? = nil) -> ClusterCondition {
         var condition = ClusterCondition(
             members: (1...count).map { ClusterCondition.Member(name: "n\($0)") },
@@ -14,7 +14,7 @@ import Testing
         return condition
     }
 
-    /// The same once a member is gone: its replicas do not count any more.
+    /// The same cluster after losing these members, whose replicas no longer count.
     private static func lost(_ places: Int..., of condition: ClusterCondition) -> ClusterCondition {
         var condition = condition
         for place in places { condition.members[place].isLiving = false }
@@ -56,7 +56,7 @@ import Testing
             changed(cluster(3)) { ($0.members[2].lifecycle, $0.failsRequests) = (.draining, true) }, .degraded,
             "requests timed out on this node in the last few seconds"
         ),
-        // A plan hides no loss.
+        // A planned drain does not hide a failure.
         (
             changed(lost(1, of: cluster(5))) { $0.members[3].lifecycle = .draining }, .atRisk,
             "4 of 5 nodes left: one more failure would lose items"
@@ -69,14 +69,14 @@ import Testing
             changed(cluster(3)) { ($0.isEnding, $0.hasLease) = (true, false) }, .changing,
             "this node has handed off its slices and is exiting"
         ),
-        // Stopped by somebody: nobody is woken, whatever the next loss would do.
+        // A deliberate stop raises no alert, whatever the next failure would do.
         (
             changed(lost(2, of: cluster(3))) { $0.members[2].expectedMilliseconds = 24_000 }, .changing,
             "n3 stopped, restart expected; re-replication starts in 24 s"
         ),
         (cluster(1, ownerCount: 1), .atRisk, "no replicas: start a second node"),
         (changed(cluster(3, ownerCount: 1)) { $0.replicas = 0 }, .atRisk, "no replicas: any node failure loses items"),
-        // All replicas are there again, and yet two of three votes are left.
+        // All slices are fully replicated again, but only two of three voters are left.
         (
             changed(lost(2, of: cluster(3))) { $0.placements = [[0, 1]] }, .atRisk,
             "2 of 3 nodes left: one more failure would lose quorum and stop the cluster"
@@ -112,7 +112,7 @@ import Testing
         changed(cluster(3)) { ($0.hasLease, $0.quorumTrouble) = (false, trouble) }
     }
 
-    /// Each with a part of its cause and a part of its remedy.
+    /// Each outage with a substring of its cause and a substring of its advice.
     static let outages: [(ClusterCondition, String, String)] = [
         (changed(stopped(by: .unreadable("format 3"))) { $0.isYoung = true }, "format 3", "upgrade henge on this node"),
         (stopped(by: .missing(names: ["n4", "n5"])), "n4 and n5 do not answer", "henge form"),

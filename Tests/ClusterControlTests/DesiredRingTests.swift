@@ -13,7 +13,7 @@ import Testing
     private func ring(_ ids: [UInt64], replicas: Int = 1) -> DesiredRing {
         var ring = DesiredRing(rebalancePauseMilliseconds: 1000, now: Self.start)
         let numbers = ids.map { PeerNumber(UInt32($0 * 10)) }
-        // Changes wait for others that come with them, but not for ever.
+        // The ring delays a change to batch it with others, but only for a limited time.
         for second in 0..<60 as Range<UInt64> {
             let now = Self.start.advanced(byMilliseconds: second * 1000)
             if ring.follow(members(ids), numbers, replicas: replicas, now: now) == .remade { break }

@@ -132,7 +132,8 @@ import Testing
 
     // MARK: - Drains
 
-    /// Of the first of three members, whose memory of 1 GiB is full. It has 60 GiB on disk unless `leaving` says otherwise.
+    /// The refusal to drain the first of three members, whose 1 GiB of memory is full. It has 60 GiB on disk unless
+    /// `leaving` says otherwise.
     private func refusal(
         others: DiskTierReport?,
         leaving: DiskTierReport = tier(live: 60 << 30),

@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClusterControl
 
-/// Rounds of questions, and what the answers show.
+/// Rounds of doctor requests, and the results derived from the responses.
 @Suite struct DoctorCheckerTests {
     private static let start = Instant(nanoseconds: 1_000_000_000)
     private static let configuration = ControlConfiguration()

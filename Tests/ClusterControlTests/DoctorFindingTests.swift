@@ -5,7 +5,7 @@ import Testing
 
 @testable import ClusterControl
 
-/// What a doctor check's results mean in words.
+/// The text of a doctor check's findings.
 @Suite struct DoctorFindingTests {
     private func record(_ number: UInt32) -> MemberRecord {
         let address = IPAddress.v4(0x0a00_0000 + number)

@@ -54,7 +54,7 @@ import Testing
             ledger.note(left: 90, unreachable: ["n2", "n3"], now: at(stuck)) == "cannot reach n2, n3"
         )
         #expect(ledger.own?.blocked == "cannot reach n2, n3")
-        // Said once, shown for as long as it is so.
+        // The blockage is reported once, but stays in the status while it lasts.
         #expect(ledger.note(left: 90, unreachable: [], now: at(stuck)) == nil)
         #expect(ledger.own?.blocked == "no slice moved for 10 s")
         #expect(ledger.note(left: 89, unreachable: ["n2"], now: at(stuck)) == nil)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ClusterControl
 
-/// What operators are told of a sick or small member, and of a broken link.
+/// What operators see of an impaired or undersized member, and of a broken link.
 @Suite struct ImpairmentTests {
     private func sick(isQuarantined: Bool, percent: UInt8 = 88) -> Impairment {
         Impairment(

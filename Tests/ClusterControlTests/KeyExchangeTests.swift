@@ -4,7 +4,7 @@ import Testing
 
 @testable import ClusterControl
 
-/// How a change of the cluster's keys goes from one node to all.
+/// How a change of the cluster keys spreads from one node to all.
 @Suite struct KeyExchangeTests {
     private var random = Xoshiro256(seed: 5)
     private let first: ClusterKey
@@ -17,7 +17,7 @@ import Testing
         node.begin(with: KeyRing(first))
     }
 
-    /// This node, which has what it has, and another that has said this.
+    /// A view of this node with its current keys, and of another member that has reported `other`.
     private func view(_ other: [ClusterKeyID]?, isLiving: Bool = true) -> KeyRingView {
         let own = node.ring?.ids ?? []
         return KeyRingView(

@@ -42,7 +42,7 @@ import Testing
         replaced.remember(withNewNode) { _ in true }
         #expect(replaced.missing(from: withNewNode, own: own).isEmpty)
 
-        // A member that moves to the voter's address says nothing about the voter.
+        // An existing member that moves to the voter's address does not replace the voter.
         moved.remember([record(3, "n3", at: 2)]) { _ in true }
         #expect(moved.missing(from: [record(3, "n3", at: 2)], own: own).map(\.label) == ["n2"])
     }

@@ -20,7 +20,7 @@ import Testing
         #expect(LogWorld.drawn(from: seed).runFaults(milliseconds: 10_000) == nil)
     }
 
-    /// Two nodes of which either goes on without the other.
+    /// Two nodes, either of which continues without the other.
     private func settledPair(_ seed: UInt64) -> LogWorld {
         let world = LogWorld(seed: seed, nodeCount: 2, ownerCount: 2, lossPercent: 0, branches: true, splits: false)
         world.isHealed = true
@@ -107,7 +107,7 @@ import Testing
         #expect(log.view(of: 7).own != nil)
         let drop = SliceChange(.drop(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
         #expect(apply(.change(drop), &log)?.concernsAll == false)
-        // That a node's next generation is there proves that the last one is over: who waited for that may begin.
+        // A node's next generation proves that the last one is over, so slices that waited for that can be served.
         var third = NodeGeneration(node: NodeID(high: 0, low: 3), generation: 1)
         _ = apply(.begin(third), &log)
         _ = apply(.startEmpty([SliceAssignment(9..<10, to: [third, primary])], knownIndex: .max), &log)
@@ -158,7 +158,7 @@ import Testing
         #expect(before == Slice.count && after == 0)
     }
 
-    /// It would wait for itself, and never go over to those who have a log.
+    /// Otherwise it would wait for itself, and never rejoin the nodes that have a log.
     @Test func `the only voter of a log does not lead it where it came back to it with nothing`() throws {
         let (own, contact) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
         for arrival in [nil, Arrival(contact: contact, branch: 7, emptied: nil)] as [Arrival?] {
@@ -179,7 +179,7 @@ import Testing
         let leader = try #require(nodes.indices.first { nodes[$0].raft.isLeader })
         let other = (leader + 1) % 3
         nodes.cuts = [[leader, other]]
-        // Who answered lately is still asked.
+        // A node that responded recently is still contacted, so let some time pass.
         nodes.pass(2000)
         for (number, index) in [(7, leader), (8, other)] as [(UInt64, Int)] {
             let newcomer = NodeGeneration(node: NodeID(high: 0, low: number), generation: 1)
@@ -224,7 +224,7 @@ import Testing
         #expect(effects.count == 4)
     }
 
-    /// Two that lost their votes while they were cut off answer each other, and nobody else answers them.
+    /// Otherwise two nodes that lost their votes during a partition would hear only from each other.
     @Test(arguments: [false, true])
     func `a node without a lease asks silent voters too, and stays with who knows more`(isSnapshot: Bool) throws {
         let voters = (1...5).map { NodeID(high: 0, low: $0) }
@@ -339,7 +339,7 @@ import Testing
         )
         pass(100)
         #expect(log.leaseUntil > now)
-        // A process that was started anew has served nobody.
+        // A restarted process has not served any client.
         see(other, isDown: true)
         see(NodeGeneration(node: other.node, generation: 2), isDown: false)
         #expect(log.leaseUntil > now)
@@ -373,7 +373,7 @@ import Testing
         log.update(members: [LogMember(nodeGeneration: own)], desired: .none, now: now)
         for step in 0..<400 {
             now = now.advanced(byMilliseconds: 10)
-            // It leads the log by then.
+            // By now the node is the leader.
             if step == 300 {
                 log.propose([.begin(first), .end(first, isOver: true, reassignments: [])], now: now, effects: &effects)
             }
@@ -393,7 +393,7 @@ import Testing
         #expect(logSwitches.map(\.cause) == [.otherCluster] && logSwitches.map(\.writes) == [.after(0)])
     }
 
-    /// `SliceSearch` has all rules; these are noticed soon here too. By which seed changes with every message more.
+    /// `SliceSearch` covers all rules; these two also fail quickly here. The failing seed changes with any new message.
     @Test(arguments: [SliceRules.without(\.awaitsRecordedDrop), .without(\.awaitsExpiredLeases)])
     func `without a rule there is harm`(rule: SliceRules) throws {
         let harmful = (1...20 as ClosedRange<UInt64>).first { LogWorld(seed: $0, rules: rule).runFaults() != nil }
@@ -413,7 +413,7 @@ import Testing
     }
 }
 
-/// Some logs that talk with each other at once, but for connections that are cut.
+/// Several logs whose messages are delivered at once, except on cut connections.
 private final class Nodes {
     private final class Box {
         var log: ClusterLog
@@ -426,10 +426,10 @@ private final class Nodes {
     private var now = Instant(nanoseconds: 0)
     var cuts: Set<Set<Int>> = []
     var desired = DesiredOwners.none { didSet { tellMembers() } }
-    /// Including those that a cut has dropped.
+    /// All messages sent, including those that a cut dropped.
     var sent: [(from: Int, content: ClusterLogContent, to: Int)] = []
 
-    /// The voters form the cluster, the others come to it.
+    /// The voters bootstrap the cluster, and the others join it.
     init(voters: Int, others: Int = 0) throws {
         let now = now
         let nodeGenerations = (1...(voters + others)).map {

@@ -33,7 +33,7 @@ import Testing
         #expect(book.due(nodeGeneration, table, now: start) == all)
         #expect(book.due(nodeGeneration, table, now: start).isEmpty)
         #expect(book.nextDeadline == start.advanced(byMilliseconds: 200))
-        // What was noted before is not due any sooner.
+        // Noting the same proposal again does not make it due sooner.
         book.note(drop, of: 3, now: start.advanced(byMilliseconds: 100))
         #expect(book.due(nodeGeneration, table, now: start.advanced(byMilliseconds: 100)).isEmpty)
         for slice in [3, 7, 9] { book.note(nil, of: slice, now: start) }

@@ -5,11 +5,11 @@ import Testing
 
 @testable import ClusterLog
 
-/// The node of a pair that has no vote starts first. A fork of the log would void both saved stores.
+/// The non-voter of a pair starts first. Forking the log would invalidate both saved stores.
 @Suite struct SavedSliceWaitTests {
     private static func at(_ seconds: UInt64) -> Instant { Instant(nanoseconds: seconds * 1_000_000_000) }
 
-    /// After how many whole seconds it forks the log, if the voter never answers.
+    /// The whole seconds until the node forks the log, if the voter never responds.
     ///
     /// - Parameter voterSeenAfter: after how many seconds gossip shows the voter alive.
     private func secondsUntilFork(waits: Bool, voterSeenAfter: UInt64? = nil) throws -> UInt64? {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Encryption
 
-/// Some nodes that send each other datagrams through their encryptors, over a network that a test bends.
+/// Nodes that exchange datagrams through their encryptors, over a network that the test manipulates.
 private struct Network {
     struct Node {
         var encryptor: GossipEncryptor
@@ -16,9 +16,9 @@ private struct Network {
     }
 
     var nodes: [Node] = []
-    /// Under way.
+    /// Packets in flight.
     var packets: [(packet: GossipPacket, from: Endpoint)] = []
-    /// All that ever was.
+    /// Every packet that was sent.
     var captured: [(packet: GossipPacket, from: Endpoint)] = []
     var now = Instant(nanoseconds: 1_000_000_000)
     var name = "henge"
@@ -28,7 +28,7 @@ private struct Network {
         for index in 0..<count { nodes.append(Self.node(index, generation: 1, ring, name, now)) }
     }
 
-    /// `startBits`: nil where the start draws its own.
+    /// If `startBits` is nil, the node gets new ones for this start.
     static func node(
         _ index: Int,
         generation: UInt64,
@@ -62,7 +62,7 @@ private struct Network {
         nodes[index] = Self.node(index, generation: old.generation + 1, ring ?? old.encryptor.ring, name, now)
     }
 
-    /// A disk that was restored: the generation is the one before.
+    /// Restarts a node from a restored disk, so that it reuses its generation.
     mutating func restore(_ index: Int, startBits: UInt64) {
         let old = nodes[index]
         nodes[index] = Self.node(
@@ -151,7 +151,7 @@ private struct Network {
         network.nodes[0].encryptor.encrypt([1, 2, 3], to: network.nodes[1].endpoint, now: network.now, packets: &out)
         network.post(out, from: network.nodes[0].endpoint)
         network.run()
-        // By another program: the ChaCha20-Poly1305 of Python's `cryptography`, and its `hashlib`.
+        // Computed independently, with ChaCha20-Poly1305 from Python's `cryptography`, and `hashlib`.
         let expected =
             "48530200f5978f578fc562e807e5d5ab15f1d00a77220a5f0100000001000000cd2237f71c0b3b1287f4436207cc89fd794711"
         #expect(
@@ -174,7 +174,7 @@ private struct Network {
         #expect(network.nodes.map(\.received.count) == received)
         let replayed = network.nodes.map { $0.encryptor.statistics.refused[.replayed] ?? 0 }
         #expect(replayed.allSatisfy { $0 >= 20 }, "\(replayed)")
-        // From other addresses, to other nodes.
+        // Replay the packets from other addresses, and to other nodes.
         for (packet, from) in captured {
             for target in 0..<3 where network.nodes[target].endpoint != packet.endpoint {
                 let decrypted = network.deliver(
@@ -208,7 +208,7 @@ private struct Network {
         var network = Network(2)
         for round in 0..<30 {
             if round % 3 == 1 { network.restart(round / 3 % 2) }
-            // The packet that shows one side the other's restart is lost; the next ones arrive.
+            // The packet that reveals the peer's restart is lost; the next ones arrive.
             for sequence in 0..<3 {
                 network.send(0, to: 1, UInt32(round * 10 + sequence))
                 network.run()
@@ -253,10 +253,10 @@ private struct Network {
         #expect(network.nodes.contains { $0.received.count > 10 }, "seed \(seed)")
     }
 
-    /// Packets with a nonce that an earlier one had under the same key.
+    /// Counts the packets that reuse a nonce under the same key.
     private func repeatedNonces(_ network: Network) -> Int {
-        // A key follows from the key id and both sides' start bits; the receiver's stand in the header in part only,
-        // and its address tells them apart here.
+        // A key is derived from the key id and both sides' start bits. The header has only part of the receiver's bits,
+        // so its address identifies them here.
         var seen: Set<[UInt8]> = []
         return network.captured.count { packet, _ in
             let bytes = packet.bytes
@@ -277,7 +277,7 @@ private struct Network {
                 network.now = network.now.advanced(byMilliseconds: 20)
             }
         }
-        // Without them the check sees what it is for.
+        // Without new start bits, nonces do repeat, which proves that the check works.
         #expect((repeatedNonces(network) == 0) == drawsBits)
     }
 
@@ -397,7 +397,7 @@ private struct Network {
         try used.use(KeyRingTests.key(2).id)
         var network = Network(2, ring: old)
         network.nodes[0].encryptor.adopt(used)
-        // Both ways: the one that is ahead asks first, and the one that is behind does.
+        // Test both orders: the node with the new key sends first, then the node with the old key does.
         for order in [[0, 1], [1, 0]] {
             network.restart(1)
             for from in order {

@@ -8,7 +8,7 @@ import Testing
     }
 
     @Test func `a key's id is fixed, and says itself`() throws {
-        // SHA-256 of "henge cluster key" and 32 zero bytes, by another program (sha256sum).
+        // SHA-256 of "henge cluster key" and 32 zero bytes, computed with sha256sum.
         #expect(Self.key(0).id.description == "8da761fb")
         #expect(ClusterKeyID(Self.key(7).id.description) == Self.key(7).id)
         #expect(ClusterKeyID("+1234567") == nil)
@@ -33,7 +33,7 @@ import Testing
         #expect(throws: KeyRingError.isFull) { try ring.install(Self.key(100)) }
     }
 
-    /// Rings as operators on several sides of splits would make them.
+    /// A random keyring, as operators on different sides of a partition might produce.
     private static func anyRing(_ random: inout Xoshiro256) -> KeyRing {
         var ring = KeyRing(key(1))
         for _ in 0..<Int.random(in: 0...6, using: &random) {
@@ -61,7 +61,7 @@ import Testing
         #expect(merged(a, a) == a)
         #expect(merged(ab, ab) == ab)
         #expect(merged(ab, a) == ab)
-        // Associative where no key was removed while it came into use elsewhere; there, meeting again settles it.
+        // Associative unless a key was removed while it was activated elsewhere; one more merge resolves that.
         #expect(merged(merged(ab, c), merged(a, bc)) == merged(merged(a, bc), merged(ab, c)))
         #expect(merged(a, b)[merged(a, b).active] != nil)
     }

@@ -34,7 +34,7 @@ import Testing
         return output.array()
     }
 
-    /// Both sides of a connection that is established.
+    /// Both sides of an established connection.
     private static func pair(
         callerHasAES: Bool? = nil,
         calledHasAES: Bool? = nil
@@ -46,7 +46,7 @@ import Testing
         return (caller, called)
     }
 
-    /// By another program: the X25519, AES-256-OCB and ChaCha20-Poly1305 of Python's `cryptography`, and its `hashlib`.
+    /// Computed with X25519, AES-256-OCB and ChaCha20-Poly1305 from Python's `cryptography`, and `hashlib`.
     @Test(arguments: [
         (true, "13000000723dd691a281632dae5ce128e4b81341d58b23"),
         (false, "130000005859cea7d3a544c841469c4569df4461d8bbff"),
@@ -118,7 +118,7 @@ import Testing
             var changed = first
             changed[index] ^= 0x10
             var receiving = called
-            // A length that grew waits for more; nothing else than an error, or nothing, may come of it.
+            // With a larger length field the receiver waits for more bytes. The result must be an error or no output.
             let decrypted = try? Self.decrypt(&receiving, changed)
             #expect(decrypted == nil || decrypted?.plain == [], "byte \(index)")
         }
@@ -136,7 +136,7 @@ import Testing
         let foreign = Self.encryptor(.caller, name: "other")
         #expect(throws: LinkEncryptionError(.foreignCluster)) { try Self.decrypt(&called, foreign.greeting) }
         #expect(throws: LinkEncryptionError(.plain)) { try Self.decrypt(&called, [5, 0, 0, 0, 1]) }
-        // One who names the key without having it gets through the handshake and not through the first record.
+        // A peer that sends the key's id but lacks the key passes the handshake and fails at the first record.
         var liar = Self.encryptor(.caller, KeyRing(KeyRingTests.key(9)))
         var greeting = liar.greeting
         greeting.replaceSubrange(41..<45, with: Self.encryptor(.caller).greeting[41..<45])

@@ -65,8 +65,8 @@ import Testing
 }
 
 @Suite struct PlacementTests {
-    /// The primaries of equal nodes, as plainly as they can be told: each slice in turn takes the node that ranks it
-    /// best and is not full, or, near the end, not yet at its least.
+    /// A simple reference for the primaries of equal nodes: each slice in turn takes its best-ranked node that is below
+    /// the maximum or, near the end, below the minimum.
     private func plainPrimaries(_ members: [RingMember]) -> [UInt16] {
         let count = members.count
         let ranks = members.map { member in

@@ -17,7 +17,7 @@ import Testing
         let weights: [UInt32] = [1000, 2000, 500, 4000, 1000]
         let members = randomMembers(count, seed: seed, weight: { weights[$0 % weights.count] })
         let spread = LoadSpread(Ring(members: members, replicas: replicas))
-        // A thousandth beside it: the shares of light nodes are a few hundred slices.
+        // Allow 0.1 % more, because the shares of light nodes are only a few hundred slices.
         #expect(spread.isWithin(0.031), "seed \(seed): \(spread)")
     }
 
@@ -78,7 +78,7 @@ import Testing
 }
 
 @Suite struct RingMovementTests {
-    /// Joins and leaves alike: a join back is a leave, and both move the same replicas in opposite directions.
+    /// Measures a join and a leave together: a leave reverses a join, and moves the same replicas back.
     private func moved(
         _ count: Int,
         replicas: Int,
@@ -111,8 +111,8 @@ import Testing
         #expect(moved.join <= 1.03 && moved.leave <= 1.03, "seeds \(seeds): \(moved)")
     }
 
-    /// Without replicas a node has fewest slices, and most must be steered: 60 seeds gave 1.002 at 6 nodes, 1.010 at 12,
-    /// 1.033 at 20 and 1.036 at 23, more than wished for; five seeds stray by 0.015 around that.
+    /// Without replicas a node has the fewest slices, so balancing moves the most. The mean of 60 seeds is 1.002 at 6
+    /// nodes, 1.010 at 12, 1.033 at 20 and 1.036 at 23, above the goal; five seeds deviate from it by 0.015.
     @Test(arguments: [(3, 1.03), (6, 1.03), (12, 1.03), (23, 1.06)])
     func `without replicas a join moves little more than it must`(count: Int, limit: Double) {
         let seeds: Range<UInt64> = 1..<6
@@ -127,7 +127,7 @@ import Testing
         #expect(moved.join <= 1.03 && moved.leave <= 1.03, "seeds \(seeds): \(moved)")
     }
 
-    /// Rates follow shares, and not in proportion, so that a join also changes the order of nodes of unequal weights.
+    /// Placement rates are not proportional to shares, so a join also reorders nodes of unequal weights.
     @Test(arguments: [4, 9], [1, 2])
     func `unequal weights cost little movement`(count: Int, replicas: Int) {
         let seeds: Range<UInt64> = 1..<4

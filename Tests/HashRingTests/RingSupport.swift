@@ -13,7 +13,7 @@ func randomMembers(
     return (0..<count).map { RingMember(id: NodeID(using: &random), weight: weight($0), zone: zone($0)) }
 }
 
-/// The least and the most that members hold in relation to their fair shares: of primaries, and of all replicas.
+/// The smallest and largest load of any member relative to its fair share, for primaries and for all replicas.
 struct LoadSpread {
     var primaries = (least: Double.infinity, most: 0.0)
     var ownedSlices = (least: Double.infinity, most: 0.0)
@@ -32,13 +32,13 @@ struct LoadSpread {
         self[keyPath: spread].most = max(self[keyPath: spread].most, ratio)
     }
 
-    /// Whether all is within the given part of the fair share.
+    /// Whether every load deviates from the fair share by at most this fraction.
     func isWithin(_ part: Double) -> Bool {
         [primaries, ownedSlices].allSatisfy { $0.least >= 1 - part && $0.most <= 1 + part }
     }
 }
 
-/// All owners of a ring in one number, for test vectors.
+/// A hash of all owners of a ring, for test vectors.
 func digest(_ ring: Ring) -> UInt64 {
     (0..<Slice.count).reduce(0) { digest, slice in
         ring.owners(of: slice).reduce(digest) { KeyHash.mix($0 &* 31 &+ UInt64($1) &+ 1) }

@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    /// What any other program must compute. A change here is a change of `Ring.version`.
+    /// Any other implementation must compute these rings. Changing them requires a new `Ring.version`.
     @Test(arguments: RingVector.all)
     func `rings are fixed by vectors`(vector: RingVector) {
         let members = (0..<vector.members).map { index in

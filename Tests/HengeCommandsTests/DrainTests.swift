@@ -211,7 +211,7 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             ScriptedNode([cluster("n1", [member("n1"), member("n2"), member("n3", .left)])])
         ) { other, _ in
             let members = [member("n1", admin: other), member("n2"), member("n3", .draining)]
-            // The drained node was asked itself; its admin port closes once the last status was fetched.
+            // The command talks to the drained node, whose admin port closes after the last status is fetched.
             let node = ScriptedNode([cluster("n3", members), cluster("n3", members, tasks: [drainTask(70)])])
             try await serving(node) { address, server in
                 let recorder = Recorder()

@@ -9,7 +9,7 @@ import Testing
     private let pages = ManualPage.all(version: "9.9")
 
     private func text(_ fileName: String) throws -> String {
-        // As a reader sees it: without the formatter's escapes.
+        // The text as a reader sees it, without the formatter's escapes.
         let page = try #require(pages.first { $0.fileName == fileName }, "there is no \(fileName)")
         return page.text.replacing("\\fB", with: "").replacing("\\fI", with: "").replacing("\\fR", with: "")
             .replacing("\\-", with: "-").replacing("\\e", with: "\\").replacing("\\&", with: "")

@@ -6,9 +6,9 @@ import Testing
 
 @testable import HengeCommands
 
-// One at a time: together they keep all threads busy, while other tests wait for answers.
+// Serialized, because in parallel these tests occupy all threads while other tests wait for responses.
 @Suite(.serialized) struct ServeTests {
-    /// The long flags of a command, as the parser itself knows them.
+    /// The long flags of a command, as the argument parser reports them.
     private func longFlags(of command: any ParsableCommand.Type) throws -> Set<String> {
         struct Dump: Decodable {
             struct Command: Decodable { var arguments: [Argument]? }

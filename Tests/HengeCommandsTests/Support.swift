@@ -129,7 +129,7 @@ func cluster(
 let sampleNow: UInt64 = 1_764_403_210_000
 
 extension ClusterStatus {
-    /// As `henge status` writes it into a pipe.
+    /// The text that `henge status` writes to a pipe.
     func text(isWide: Bool = false) -> String {
         StatusText(status: self, now: sampleNow, columns: 80, isWide: isWide).lines().rendered()
     }
@@ -151,17 +151,17 @@ let sampleEvents = EventList(
     dropped: 7
 )
 
-/// A node that plays statuses one after the other; the last one stays.
+/// A node that returns scripted statuses in order, and then repeats the last one.
 actor ScriptedNode: NodeAdministration {
     private var script: [ClusterStatus]
     private let answer: Result<TaskReport, AdministrationError>
-    /// Why it forgets nobody; nil where it does.
+    /// The error with which it refuses to forget a member; nil if it accepts.
     private let objection: AdministrationError?
-    /// Whom it was told to forget.
+    /// The members that it was asked to forget.
     private(set) var forgotten: [String] = []
-    /// What it was told to do with items.
+    /// The item requests that it received.
     private(set) var requests: [ItemRequest] = []
-    /// How often it was told to form a cluster.
+    /// How often it was asked to force a bootstrap.
     private(set) var formations = 0
     /// The cluster's keys; changes reach all members at once.
     private(set) var keys = KeyRingReport(
@@ -169,9 +169,9 @@ actor ScriptedNode: NodeAdministration {
         keys: ["aaaaaaaa"],
         members: ["n1", "n2", "n3"].map { .init(name: $0, living: $0 != "n3", keys: ["aaaaaaaa"]) }
     )
-    /// What it answers to the word that rebalancing is to resume.
+    /// Its response to a request to resume rebalancing.
     private let resumption: ResumptionReport
-    /// What its doctor check shows.
+    /// The result of its doctor check.
     private let doctorCheck: DoctorReport
 
     init(
@@ -245,7 +245,7 @@ actor ScriptedNode: NodeAdministration {
         return keys
     }
 
-    /// Whether members that are down follow as well.
+    /// Whether key changes also reach members that are down.
     var isAwayTold = false
     func tellAll() { isAwayTold = true }
 
@@ -338,7 +338,7 @@ actor ScriptedNode: NodeAdministration {
     func readiness() async -> Readiness { Readiness(ready: true) }
 }
 
-/// An admin port in front of a node for the time of a test.
+/// Serves an admin port for a node while the test body runs.
 func serving<Result>(
     _ node: ScriptedNode,
     _ body: (_ address: String, _ server: AdminServer) async throws -> Result
@@ -365,7 +365,7 @@ func sampleStatistics(_ node: String, reads: Double = 1000) -> StatisticsReport 
     return statistics
 }
 
-/// Each member reads more than the one before; one that is down has been silent for 12 s.
+/// Each member has more reads than the previous one; a member that is down has been silent for 12 s.
 func sampleOverview(_ status: ClusterStatus) -> OverviewReport {
     let nodes = status.members.enumerated().map { index, member in
         OverviewReport.Node(

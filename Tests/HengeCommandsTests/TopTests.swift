@@ -4,7 +4,7 @@ import Testing
 @testable import HengeCommands
 
 @Suite struct TopTests {
-    /// Something of everything; the last node is down.
+    /// A report with data in every section; the last node is down.
     private func report(nodes: Int) -> TopReport {
         let members = (1...nodes).map { member("n\($0)", .up, $0 == nodes ? .down : .alive) }
         var overview = sampleOverview(cluster("n1", members, tasks: [drainTask(62)]))

@@ -24,13 +24,13 @@ import Testing
         #expect(lease.validUntil(voters) == later(700))
         lease.receive(second, from: ids(3)[0], naming: voters)
         #expect(lease.validUntil(voters) == later(900))
-        // An answer that comes late takes nothing back, and one to no ping gives nothing.
+        // A late response does not shorten the lease, and a response to an unknown ping does not extend it.
         lease.receive(first, from: ids(3)[0], naming: voters)
         lease.receive(99, from: ids(2)[0], naming: voters)
         #expect(lease.validUntil(voters) == later(900))
     }
 
-    /// Else a node that is cut off beside yesterday's only voter would serve for ever.
+    /// Otherwise a node that is partitioned together with the former sole voter would serve forever.
     @Test func `lists that a voter names count, though the node has not heard of them`() {
         var lease = ServingLease(configuration)
         let old = VoterLists(ids(1))
@@ -53,12 +53,12 @@ import Testing
             leaseVoter.changeEnd(lists, of: own, committed: later(300), configuration)
         }
         func expiry(after milliseconds: UInt64) -> Instant { later(milliseconds + configuration.expiryMilliseconds) }
-        // The only voter knows whom it answered, but not what it did before it started.
+        // The sole voter knows which nodes it has answered, but only since it started.
         var leaseVoter = LeaseVoter(started: later(20))
         #expect(end(leaseVoter, joint) == expiry(after: 20))
         leaseVoter = LeaseVoter(started: start, isNew: true)
         #expect(end(leaseVoter, joint) == later(300))
-        // A lease by an answer that named the new ones needed them too.
+        // A lease from a response that named the new voters also needed their quorum.
         func answer(_ milliseconds: UInt64, naming lists: VoterLists) {
             let isAnswered = leaseVoter.answer(nodeGeneration, table, naming: lists, now: later(milliseconds))
             #expect(isAnswered)
@@ -69,9 +69,9 @@ import Testing
         answer(120, naming: joint)
         answer(130, naming: joint)
         #expect(end(leaseVoter, joint) == expiry(after: 110))
-        // One that named others than it has become did not need these.
+        // A response that named other new voters did not need these.
         #expect(end(leaseVoter, VoterLists([own], next: ids(1, 2, 4))) == expiry(after: 130))
-        // Several give leases without this one.
+        // With several old voters, the others can grant leases without this one.
         #expect(end(leaseVoter, VoterLists(ids(1, 2, 3), next: ids(1, 2, 4))) == expiry(after: 300))
     }
 
@@ -96,17 +96,17 @@ import Testing
         #expect(!answers(nodeGeneration, at: 200) && leaseVoter.isEnding(nodeGeneration))
         let following = NodeGeneration(node: nodeGeneration.node, generation: 4)
         #expect(!leaseVoter.isEnding(following))
-        // Another leader's entry takes its place: the generation goes on.
+        // Another leader's entry replaces the fencing entry, so the generation continues.
         leaseVoter.note(
             LogSegment(previousIndex: 6, previousTerm: 2, entries: [LogEntry(term: 3, content: .leaderStart)])
         )
         #expect(answers(nodeGeneration, at: 300))
-        // Once it is applied, the table knows.
+        // Once the entry is applied, the table records the fencing.
         var changed: [Int] = []
         table.apply(.end(nodeGeneration, isOver: false, reassignments: []), at: 8, changed: &changed)
         leaseVoter.forgetEnds(through: 8)
         #expect(!answers(nodeGeneration, at: 400) && answers(following, at: 400))
-        // An earlier generation than one that was answered is over.
+        // A generation is refused once a later one has been answered.
         table = SliceTable(sliceCount: 1)
         #expect(!answers(nodeGeneration, at: 500))
     }
@@ -121,16 +121,16 @@ import Testing
         watch.note(nodeGeneration, silenceMilliseconds: 700, at: ids(1)[0], now: later(1000))
         #expect(watch.isOver(nodeGeneration, voters) == nil)
         watch.noteCommitted(nodeGeneration, now: later(1000))
-        // Of the others nothing is known: they had the entry when it was committed.
+        // The other voters have not reported, so their silence counts from the commit.
         #expect(watch.isOver(nodeGeneration, voters) == later(1000 + expiry))
         watch.note(nodeGeneration, silenceMilliseconds: 600, at: ids(2)[0], now: later(1010))
         #expect(watch.isOver(nodeGeneration, voters) == later(410 + expiry))
         watch.note(nodeGeneration, silenceMilliseconds: 0, at: ids(3)[0], now: later(1020))
         #expect(watch.isOver(nodeGeneration, voters) == later(410 + expiry))
-        // Said again, it arrives later and is no later.
+        // A repeated report that arrives later does not postpone the result.
         watch.note(nodeGeneration, silenceMilliseconds: 690, at: ids(2)[0], now: later(1200))
         #expect(watch.isOver(nodeGeneration, voters) == later(410 + expiry))
-        // Both lists count while there are two.
+        // During a change of voters, both lists count.
         #expect(watch.isOver(nodeGeneration, VoterLists(ids(1, 2, 3), next: ids(3))) == later(1000 + expiry))
         watch.note(nodeGeneration, silenceMilliseconds: .max, at: ids(1)[0], now: later(1200))
         watch.note(nodeGeneration, silenceMilliseconds: .max, at: ids(2)[0], now: later(1200))

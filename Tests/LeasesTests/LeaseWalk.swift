@@ -4,18 +4,18 @@ import Raft
 import RaftSimulation
 import SliceTable
 
-/// One generation with its lease beside a log whose voters change, under faults, until it is ended: may it ever serve
-/// when the leader takes it for over?
+/// Simulates one generation and its lease, under faults and voter changes, until it is fenced. Checks that it never
+/// serves after the leader considers its lease expired.
 struct LeaseWalk {
-    /// A rule that is left out.
+    /// A rule to switch off.
     enum Lack: CaseIterable {
-        /// A voter that starts again counts as having answered then.
+        /// A voter that restarts counts as having answered at the time of its start.
         case restartAsAnswer
-        /// A voter answers no generation whose end is in its log, committed or not.
+        /// A voter answers no generation whose fencing entry is in its log, committed or not.
         case uncommittedEnds
-        /// The leader waits from when the voters answered last.
+        /// The leader's wait starts at the voters' last responses.
         case lastAnswers
-        /// Both lists of voters stay in force until no lease rests on the old one alone.
+        /// Both lists of voters stay in force until no lease depends on the old list alone.
         case bothLists
     }
 
@@ -32,9 +32,9 @@ struct LeaseWalk {
     private var lastPing: UInt64 = 0
     /// How soon the generation learns what is committed: the log may reach it later than the voters' answers.
     private let applyPercent: Int
-    /// What each node remembers, in which run, and the last entry that it has seen.
+    /// Each node's voter state, the process run that it belongs to, and the last entry that it has seen.
     private var voters: [(run: Int, last: UInt64, term: UInt64, leaseVoter: LeaseVoter)]
-    /// What each leader knows, and in which term.
+    /// Each leader's watch, and the run and term that it belongs to.
     private var watches: [(run: Int, term: UInt64, watch: EndWatch)]
     private var isOver = false
     private(set) var leaseCount = 0
@@ -60,12 +60,12 @@ struct LeaseWalk {
 
     private mutating func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
 
-    /// Whether two nodes reach each other; the generation is beyond the last node.
+    /// Whether two nodes can reach each other. The index after the last node stands for the generation.
     private func isConnected(_ first: Int, _ second: Int) -> Bool {
         (log.side >> first) & 1 == (log.side >> second) & 1
     }
 
-    /// - Returns: what went wrong; nil where nothing did.
+    /// - Returns: a description of the violation, or nil if there was none.
     mutating func run() -> String? {
         let endsAfter = log.now.advanced(byMilliseconds: UInt64.random(in: 300...3000, using: &random))
         let stop = log.now.advanced(byMilliseconds: 4000)
@@ -100,7 +100,7 @@ struct LeaseWalk {
         return segment.previousIndex + UInt64(offset) + 1
     }
 
-    /// A voter reads its log and answers a ping, and the generation hears from it what is committed.
+    /// A voter reads its log and answers a ping, from which the generation learns what is committed.
     private mutating func answerPing(_ index: Int, _ raft: Raft) {
         let run = log.nodes[index].run
         if voters[index].run != run {
@@ -127,7 +127,7 @@ struct LeaseWalk {
         }
     }
 
-    /// A leader learns from who has the end of the generation on disk when that one answered it last.
+    /// Each voter that has stored the fencing entry reports to a leader when it last answered the generation.
     private mutating func watch(_ index: Int, _ raft: Raft) {
         if watches[index].run != log.nodes[index].run || watches[index].term != raft.term {
             watches[index] = (log.nodes[index].run, raft.term, EndWatch(configuration))

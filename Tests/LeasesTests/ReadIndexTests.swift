@@ -8,7 +8,7 @@ import Testing
     private let nodes = (1...5).map { NodeID(high: 0, low: $0) }
     private var three: VoterLists { VoterLists(Array(nodes.prefix(3))) }
 
-    /// A request, and a ping after it that those nodes have answered with those ends of their logs.
+    /// A request, followed by a ping that these nodes have answered with these last log indices.
     private func asked(_ answers: [Int: UInt64]) -> ReadIndex<String> {
         var index = ReadIndex<String>()
         index.add("read")

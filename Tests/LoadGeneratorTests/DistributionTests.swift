@@ -35,7 +35,7 @@ import Testing
     /// rank ^ -exponent for the exponents of the test above.
     private func power(_ rank: Double, _ exponent: Double) -> Double {
         var result = 1.0
-        // The exponent in tenths, by the tenth root that Newton's steps find.
+        // Take the tenth root by Newton's method, and raise it to ten times the exponent.
         var root = rank > 1 ? 1.5 : 1.0
         for _ in 0..<200 {
             var ninth = 1.0

@@ -5,9 +5,9 @@ import LoadGenerator
 import Reactor
 import Testing
 
-/// A server of one connection that answers every line, or packet, with the next of its answers, whatever was asked.
+/// A server for one connection that answers each line or packet with its next scripted reply, whatever the request.
 ///
-/// Ends when the client closes. Values that come with a set are lines to it as well. Packets must come whole.
+/// It ends when the client closes. The value of a set counts as a line too. Packets must arrive whole.
 private final class Parrot: Sendable {
     let endpoint: Endpoint
     private let thread: ThreadHandle
@@ -25,7 +25,7 @@ private final class Parrot: Sendable {
         return poll(&wait, 1, 10_000) == 1
     }
 
-    /// How many requests these bytes are.
+    /// The number of requests in these bytes.
     private static func requests(_ bytes: ArraySlice<UInt8>, _ wire: Wire) -> Int {
         if wire != .binary { return bytes.filter { $0 == 0x0a }.count }
         var left = bytes
@@ -65,7 +65,7 @@ private final class Parrot: Sendable {
         return plan
     }
 
-    /// Runs a plan against a server with these answers; what went wrong, or what was counted.
+    /// Runs a plan against a server with these replies, and returns the error or the counts.
     private func run(
         _ answers: [String],
         change: (inout LoadPlan) -> Void = { _ in }
@@ -180,7 +180,7 @@ private final class Parrot: Sendable {
         (.binary, packet(0x0a, opaque: 0), true), (.binary, Array("ERROR\r\n".utf8), false),
     ])
     func `a protocol is asked for before it is used`(_ wire: Wire, _ answer: [UInt8], _ isSpoken: Bool) throws {
-        // A server that knows lines only must find one in the question, or nobody would hear from it.
+        // The probe must contain a whole line, or a text-only server would never reply.
         let parrot = try Parrot([answer], to: isSpoken ? wire : .text)
         defer { parrot.join() }
         #expect(try WireProbe.speaks(wire, .open(parrot.endpoint)) == isSpoken)

@@ -6,13 +6,13 @@ func packet(_ opcode: UInt8, status: UInt16 = 0, flags: UInt32? = nil, _ text: S
     func bytes(_ number: some FixedWidthInteger) -> [UInt8] { withUnsafeBytes(of: number.bigEndian) { Array($0) } }
     let extras = flags.map { bytes($0) } ?? []
     let head: [UInt8] = [0x81, opcode, 0, 0, UInt8(extras.count), 0] + bytes(status)
-    // The opaque comes back as it was sent, in the generator's own order of bytes.
+    // The server echoes the opaque, so it is in the generator's own byte order.
     let tail = bytes(UInt32(extras.count + text.utf8.count)) + bytes(opaque.byteSwapped) + bytes(UInt64(99))
     return head + tail + extras + Array(text.utf8)
 }
 
 @Suite struct ReplyParserTests {
-    /// An event with what it told.
+    /// A parser event with its data.
     private struct Note: Equatable {
         var event: ReplyParser.Event
         var valueBytes = 0
@@ -21,7 +21,7 @@ func packet(_ opcode: UInt8, status: UInt16 = 0, flags: UInt32? = nil, _ text: S
         var tail: UInt64 = 0
     }
 
-    /// What the parser says of bytes that come in pieces, each in memory of its own.
+    /// The parser's events for bytes that arrive in pieces, each in a separate allocation.
     private func notes(_ pieces: [ArraySlice<UInt8>], _ wire: Wire = .text) -> [Note] {
         var parser = ReplyParser(for: wire)
         defer { parser.deallocate() }

@@ -54,7 +54,7 @@ import Testing
         var simulator = GossipSimulator.running(24, seedCount: 1)
         simulator.crash(0)
         simulator.run(milliseconds: 10_000)
-        // A node of another cluster counts the calls and stays out.
+        // A node of another cluster counts the contact attempts and does not join.
         var foreign = MembershipConfiguration()
         foreign.clusterName = "other"
         let counter = simulator.replace(0, name: "x", seeds: [], configuration: foreign)

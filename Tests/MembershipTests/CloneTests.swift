@@ -119,13 +119,13 @@ import Testing
     func `a new id at a member's address retires that member`(seeds: [Int], hasRule: Bool) {
         var simulator = GossipSimulator.running(3, rules: hasRule ? .all : .without(\.allowsAddressReuse))
         simulator.crash(0)
-        // Without seeds and without listening, it forms a cluster by itself first.
+        // Without seeds and without a listening period, it first bootstraps a cluster of its own.
         let replacement = simulator.replace(0, name: "other", seeds: seeds, configuration: .init())
         simulator.run(milliseconds: 6000)
         #expect(simulator.nodes[replacement].formedCount == (seeds.isEmpty ? 1 : 0))
         #expect(simulator.agrees(up: 3))
         #expect(simulator.view(of: 0, by: 2)?.liveness == (hasRule ? .forgotten : .down))
-        // The member had only moved.
+        // The original member returns at another address.
         simulator.edit(0) { $0.record.cluster = GossipSimulator.endpoint(9) }
         simulator.restart(0, peers: 1..<3)
         #expect(simulator.run(limitMilliseconds: 2000) { $0.agrees(up: 4) } != nil)

@@ -5,7 +5,7 @@ import Testing
 @testable import Membership
 
 @Suite struct Damping {
-    /// A cluster that has settled, of members that drop who is down from the ring after `absence` milliseconds.
+    /// A settled cluster that removes a down member from the ring after `absence` milliseconds.
     private func settled(_ count: Int, seed: UInt64, absence: UInt64 = 30_000) -> GossipSimulator {
         var configuration = MembershipConfiguration()
         configuration.ringAbsenceMilliseconds = absence
@@ -75,7 +75,7 @@ import Testing
         #expect((0..<5).allSatisfy { dampings(simulator, $0) == 0 }, "seed \(seed)")
     }
 
-    /// Both sides marked each other down; were both damped, the ring would be made of whoever is told last.
+    /// Both sides marked each other down. If both were damped, the ring would depend on the order of gossip.
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
     func `after a split only the smaller side waits`(seed: UInt64) {
         var simulator = settled(5, seed: seed)
@@ -142,7 +142,7 @@ import Testing
         #expect(simulator.run(limitMilliseconds: 1500) { !ring($0, joiner).contains(3) } != nil)
     }
 
-    /// It stalls for so long that it is marked down each time.
+    /// Each stall is long enough for the member to be marked down.
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
     func `a member that goes and comes for ever stays out after a few times`(seed: UInt64) {
         var simulator = settled(5, seed: seed, absence: 0)

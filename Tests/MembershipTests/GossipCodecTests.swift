@@ -129,7 +129,7 @@ enum Samples {
             bytes += (0..<Int.random(in: 1...9, using: &random)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         default:
             for _ in 0..<Int.random(in: 1...4, using: &random) {
-                // Not the first bytes, or nearly all would be refused there.
+                // Leave the first bytes alone, or nearly every datagram would be rejected there.
                 guard bytes.count > 4 else { return }
                 bytes[Int.random(in: 3..<bytes.count, using: &random)] = UInt8(truncatingIfNeeded: random.next())
             }

@@ -4,7 +4,7 @@ import MembershipSimulation
 import Testing
 
 extension MembershipConfiguration {
-    /// The settings of a real node, which listens for a second.
+    /// The settings of a real node, which listens for an existing cluster for a second.
     static func node(wasMember: Bool = false, rules: ClusterRules = .all) -> MembershipConfiguration {
         var configuration = MembershipConfiguration()
         configuration.listenMilliseconds = 1000

@@ -75,7 +75,7 @@ import Testing
         for seed in 55...57 as ClosedRange<UInt64> {
             var simulator = GossipSimulator.cluster(64, seedCount: 1, seed: seed)
             let time = simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 64) }
-            // The wait for hashes that hold ended after `joinSettleMost`, 5 s.
+            // Waiting for stable hashes would take until the limit of 5 s, `joinSettleMostMilliseconds`.
             #expect((time ?? .infinity) < 4000, "seed \(seed)")
         }
     }

@@ -5,7 +5,7 @@ import Testing
 @testable import Membership
 
 extension MemberTable {
-    /// Whether what is kept beside the members is what a look at all of them finds.
+    /// Whether the table's derived state matches a full scan of the members.
     fileprivate var isConsistent: Bool {
         let members = peers.filter { !$0.record.isTombstone }
         return peers.map(\.record.id) == peers.map(\.record.id).sorted()

@@ -29,7 +29,7 @@ import Testing
         #expect(plan.steps.map(\.fault) == GossipPlan(seed: 9, count: 5, steps: 40).steps.map(\.fault))
         let outcome = GossipCampaign(seed: 9, count: 5, only: [], isLogging: true).run()
         #expect(outcome.breaches.isEmpty && outcome.faults.isEmpty)
-        // The others keep their time.
+        // The steps still take their time when their faults are skipped.
         let waits = plan.steps.reduce(0) { $0 + $1.waitMilliseconds }
         #expect(outcome.virtualMilliseconds >= waits)
         #expect(!outcome.lines.contains { $0.contains("fault") })
@@ -96,7 +96,7 @@ import Testing
         var shrinker = GossipShrinker()
         let result = shrinker.shrink(plan.steps.count) { isBroken(seed, $0) }
         #expect(result.steps.count <= 3, "seed \(seed): \(result.steps.map { plan.steps[$0].fault.description })")
-        // The list that is printed is the fault: it breaks the same when it is run again.
+        // The printed list reproduces the failure when it is run again.
         #expect(isBroken(seed, result.steps))
         print("seed \(seed) in \(result.runs) runs:", result.steps.map { plan.steps[$0].fault.description })
     }

@@ -74,9 +74,9 @@ private func shown(_ values: [Double]) -> String {
         #expect(seeking.majority == 2)
         #expect(seeking.agreeing == 1)
         #expect(seeking.contacts.map(\.answer) == [.itself, .silent, .silent])
-        // Retried for ever, with back-off.
+        // It retries forever, with back-off.
         #expect((200..<1000).contains(simulator.datagramCount))
-        // The operator's word overrides.
+        // An operator can force the bootstrap.
         simulator.call(index) { membership, now, effects in
             #expect(membership.formWithoutMajority(now: now, effects: &effects))
         }
@@ -114,7 +114,7 @@ private func shown(_ values: [Double]) -> String {
     }
 
     @Test func `two groups of one list that formed apart become one`() {
-        // Both halves of four seeds lack a majority; with the operator's word both form, and meet again.
+        // Each half of the four seeds lacks a majority. Both are forced to bootstrap, and then the partition heals.
         var simulator = GossipSimulator.cluster(4, seed: 7)
         for index in 2..<4 { simulator.edit(index) { $0.side = 1 } }
         simulator.run(milliseconds: 10_000)
@@ -134,8 +134,8 @@ private func shown(_ values: [Double]) -> String {
         var simulator = GossipSimulator(seed: 8)
         let seeds = ["a", "b", "c"].map { HostAndPort(host: $0, port: 11_212) }
         for _ in 0..<3 { _ = simulator.add(seeds: seeds) }
-        // Two see their own name as loopback, as Debian has it; the third name comes late, the second is wrong at
-        // first.
+        // Two nodes resolve their own name to loopback, as on Debian. The third name resolves late, and the second is
+        // wrong at first.
         let loopback = Endpoint(.v4(0x7f00_0101), port: 11_212)
         simulator.names = [
             "a": [GossipSimulator.endpoint(0)], "b": [GossipSimulator.endpoint(77)], "0/a": [loopback],
@@ -319,7 +319,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(health() == 0, "a quarter of the interval is not late")
         read(ageMilliseconds: 126, times: 10)
         #expect(health() == 1)
-        // Cut off, so that no probe answered in time takes it back.
+        // Isolate the node, so that no successful probe lowers its local health score again.
         simulator.edit(0) { $0.side = 1 }
         simulator.run(milliseconds: 100)
         read(ageMilliseconds: 300, times: 10)
@@ -340,7 +340,7 @@ private func shown(_ values: [Double]) -> String {
             #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 2) } != nil)
             simulator.run(milliseconds: 3000)
             let word = try #require(simulator.captures.first { $0.receiver == 0 })
-            // 60 datagrams of 10 ms each lie before the answer to the next probe, which ends after 400 ms.
+            // 60 datagrams of 10 ms each are queued before the reply to the next probe, which times out after 400 ms.
             simulator.edit(0) { $0.microsecondsEach = 10_000 }
             for _ in 0..<60 { simulator.post(word.bytes, to: GossipSimulator.endpoint(0), from: word.from) }
             let probes = simulator.nodes[0].membership?.statistics.probesSent ?? 0
@@ -350,7 +350,7 @@ private func shown(_ values: [Double]) -> String {
             #expect(slow.statistics.inboxAgeMaxMicroseconds > 400_000, "seed \(seed)")
             #expect(slow.statistics.probesFailed == 0, "seed \(seed)")
             #expect(slow.statistics.suspicions == 0, "seed \(seed)")
-            // Who does not answer at all is still found out.
+            // A node that does not respond at all is still detected.
             simulator.crash(1)
             #expect(simulator.run(limitMilliseconds: 30_000) { $0.view(of: 1, by: 0)?.liveness == .down } != nil)
         }
@@ -407,7 +407,7 @@ private func shown(_ values: [Double]) -> String {
             let time = simulator.run(limitMilliseconds: 40_000) { $0.agrees(up: count) }
             #expect(time != nil, "seed \(seed)")
             times.append(time ?? .infinity)
-            // Nobody loses sight of a node of its own side while the reports of the other come in.
+            // No node marks a member of its own side down while the other side's reports arrive.
             for (index, node) in simulator.nodes.enumerated() {
                 for (_, event) in node.events.dropFirst(events[index]) {
                     if case .down(_, let name) = event { Issue.record("seed \(seed): \(index) saw \(name) go down") }
@@ -472,7 +472,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.run(limitMilliseconds: 3000) { $0.agrees(up: 4) } != nil)
     }
 
-    /// Beyond 32 members news travels by gossip, which takes rounds that who ends does not have.
+    /// Above 32 members, updates spread by gossip, which takes more rounds than a stopping node has left.
     @Test(arguments: [0, 20])
     func `who ends tells all of a large cluster before it is gone`(lossPercent: Int) {
         var simulator = GossipSimulator.cluster(40, seedCount: 3, seed: 24)
@@ -491,7 +491,7 @@ private func shown(_ values: [Double]) -> String {
         }
     }
 
-    /// Tombstones that had to make room for others stayed in the queue for gossip.
+    /// An evicted tombstone must also leave the gossip queue.
     @Test func `nothing is to be told of a tombstone that was evicted`() {
         var configuration = MembershipConfiguration()
         configuration.directMembersMax = 0
@@ -527,7 +527,7 @@ private func shown(_ values: [Double]) -> String {
         simulator.run(milliseconds: 100)
         simulator.crash(3)
         simulator.run(milliseconds: 15_000)
-        // One that comes later takes the tombstone with its age.
+        // A node that joins later receives the tombstone with its age.
         let late = simulator.add(seeds: [GossipSimulator.seed(0)], configuration: configuration)
         simulator.start(late)
         simulator.run(milliseconds: 5000)
@@ -565,13 +565,13 @@ private func shown(_ values: [Double]) -> String {
         simulator.start(0, remembered: [GossipSimulator.endpoint(1), GossipSimulator.endpoint(2)])
         #expect(simulator.run(limitMilliseconds: 3000) { $0.agrees(up: 3) } != nil)
         #expect(simulator.nodes.map(\.formedCount) == [1, 0, 0])
-        // All at once, too.
+        // The same holds when all nodes restart at once.
         for index in 0..<3 { simulator.crash(index) }
         for index in 0..<3 {
             simulator.start(index, remembered: (0..<3).filter { $0 != index }.map(GossipSimulator.endpoint))
         }
         #expect(simulator.run(limitMilliseconds: 5000) { $0.agrees(up: 3) } != nil)
-        // And alone it waits.
+        // If it restarts alone, it waits.
         for index in 0..<3 { simulator.crash(index) }
         simulator.start(0, remembered: [GossipSimulator.endpoint(1), GossipSimulator.endpoint(2)])
         simulator.run(milliseconds: 60_000)
@@ -642,7 +642,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.nodes[2].stopReason == .superseded)
     }
 
-    /// Hellos were numbered from 1 in each generation.
+    /// If each generation numbered its hellos from 1, an old refusal would match a new hello.
     @Test func `a refusal for an earlier generation is none for the next`() {
         var simulator = GossipSimulator.cluster(2, seed: 37)
         simulator.captureInterval = 1
@@ -653,7 +653,7 @@ private func shown(_ values: [Double]) -> String {
         simulator.run(milliseconds: 1000)
         #expect(simulator.nodes[newcomer].stopReason != nil)
         simulator.crash(newcomer)
-        // In its next generation it has a name of its own, and the seed is silent.
+        // In its next generation it has a unique name, and the seed is unreachable.
         simulator.edit(newcomer) { $0.record.name = "n2" }
         simulator.edit(0) { $0.side = 1 }
         simulator.start(newcomer)
@@ -676,7 +676,7 @@ private func shown(_ values: [Double]) -> String {
             simulator.nodes[thief].stopReason
                 == .nameTaken("n2", by: simulator.nodes[2].record.id, at: GossipSimulator.endpoint(2))
         )
-        // Under the name of one that is down, the new id replaces it.
+        // A new id replaces a member of the same name that is down.
         simulator.crash(2)
         #expect(
             simulator.run(limitMilliseconds: 10_000) { simulator in
@@ -687,7 +687,7 @@ private func shown(_ values: [Double]) -> String {
         simulator.start(replacement)
         #expect(simulator.run(limitMilliseconds: 5000) { $0.agrees(up: 3) } != nil)
         #expect(simulator.nodes[0].membership?.members.count == 3)
-        // The old one, back in its old generation, ends; in a new one its name is taken.
+        // The old member stops if it returns in its old generation; in a new one, it finds its name taken.
         simulator.start(2)
         simulator.run(milliseconds: 3000)
         #expect(
@@ -707,7 +707,7 @@ private func shown(_ values: [Double]) -> String {
         let replacement = simulator.add(seeds: [GossipSimulator.seed(0)], name: "n2")
         simulator.edit(replacement) { $0.record.cluster = GossipSimulator.endpoint(2) }
         simulator.start(replacement)
-        // The earlier generation is not down yet: that takes seconds.
+        // The old member is not marked down yet, which takes seconds.
         #expect(simulator.run(limitMilliseconds: 1000) { $0.agrees(up: 3) } != nil)
         #expect(simulator.nodes[replacement].stopReason == nil)
         #expect(simulator.nodes[0].membership?.members.count == 3)

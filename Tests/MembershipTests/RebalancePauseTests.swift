@@ -7,7 +7,7 @@ import Testing
 @Suite struct `The rebalance pause` {
     private static let window: UInt64 = 4000
 
-    /// A rebalance pause, and what it is shown.
+    /// A rebalance pause, and the member states that it observes.
     private struct Course {
         var rebalancePause = RebalancePause(milliseconds: 30_000)
         var now = Instant(nanoseconds: 1 << 40)
@@ -65,7 +65,7 @@ import Testing
         course.wait(Self.window + 1)
         course.lose(2)
         #expect(course.look(5) == nil)
-        // But a suspicion that ripens beside another counts from there.
+        // But two failures within one window count together.
         course.wait(2000)
         course.lose(3)
         #expect(course.look(5) == .braked(lost: ["n2", "n3"], ringSize: 5))
@@ -88,7 +88,7 @@ import Testing
         course.wait(1)
         #expect(course.look(5, isDue: true) == .brakeEnded(.elapsed))
         #expect(course.look(5, isDue: true) == nil)
-        // Two more are news.
+        // Two further failures start a new pause.
         course.lose(3)
         course.lose(4)
         #expect(course.look(5) == .braked(lost: ["n3", "n4"], ringSize: 5))

@@ -8,7 +8,7 @@ import Testing
 
     private func at(_ milliseconds: UInt64) -> Instant { start.advanced(byMilliseconds: milliseconds) }
 
-    /// When a view that becomes one member greater at each of these times is shown, looked at every millisecond.
+    /// When the ring is published, if the view grows by one member at each of these times. Polls every millisecond.
     private func shown(_ arrivals: [UInt64], for milliseconds: UInt64 = 20_000) -> [(at: UInt64, size: Int)] {
         var pace = RingPace<Int>(now: start)
         var size = 0
@@ -65,7 +65,7 @@ import Testing
         pace.settle()
         #expect(pace.coalesced == 1)
         #expect(pace.isDue(3, differences: 1, now: at(300)) == true)
-        // A view that others replace counts once.
+        // A view that is superseded counts as coalesced only once.
         #expect(pace.isDue(4, differences: 1, now: at(310)) == false)
         #expect(pace.isDue(4, differences: 1, now: at(320)) == false)
         #expect(pace.isDue(5, differences: 2, now: at(330)) == false)

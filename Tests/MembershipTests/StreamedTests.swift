@@ -4,17 +4,17 @@ import Testing
 @testable import Membership
 @testable import MembershipSimulation
 
-/// Where UDP does not pass and TCP does.
+/// Networks that block UDP but pass TCP.
 @Suite struct StreamedTests {
-    /// Hands what one node sends to the other, by TCP only or by both ways, and returns what UDP would have carried.
+    /// Two nodes that exchange messages over TCP only, or over both TCP and UDP.
     private struct Pair {
         var nodes: [Membership] = []
         var now = Instant(nanoseconds: 1_000_000_000)
         var isUDPOpen = true
-        /// Nothing is read by node 1; it waits, as for a process that pauses.
+        /// Unless nil, messages to node 1 queue here unread, as for a paused process.
         var waiting: [(bytes: [UInt8], isStreamed: Bool)]?
         var events: [[MembershipEvent]] = [[], []]
-        /// Where messages were sent over TCP.
+        /// The endpoints to which messages were sent over TCP.
         var streamedTo: Set<Endpoint> = []
 
         /// Seeds beyond the first two never run.

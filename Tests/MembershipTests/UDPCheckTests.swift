@@ -11,7 +11,7 @@ import Testing
         return simulator
     }
 
-    /// Both ends of the way between the first two nodes begin; what each sees half a second later.
+    /// Starts a UDP check at each of the first two nodes, and returns their results half a second later.
     private func tried(_ simulator: inout GossipSimulator, _ number: UInt64) -> [UDPCheckResult] {
         for (index, other) in [(0, 1), (1, 0)] {
             let id = simulator.nodes[other].record.id
@@ -32,14 +32,14 @@ import Testing
     @Test func `a way that is closed is told from the way back, and nobody is accused for it`() throws {
         var simulator = try formed()
         let cut = simulator.begin(.loss(from: 0, to: 1, percent: 100))
-        // What was on its way arrives.
+        // Let the datagrams in flight arrive.
         simulator.run(milliseconds: 100)
         let results = tried(&simulator, 8)
         #expect(results[0].isHeard && !results[0].isAnswered)
         #expect(!results[1].isHeard && !results[1].isAnswered)
         simulator.end(linkFault: cut)
         for result in tried(&simulator, 9) { #expect(result.isHeard && result.isAnswered) }
-        // What the earlier check showed is not mixed up with the later one.
+        // The results of one check do not count for a later one.
         let id = simulator.nodes[0].record.id
         #expect(simulator.nodes[1].membership?.udpCheckResult(with: id, number: 10).isHeard == false)
     }

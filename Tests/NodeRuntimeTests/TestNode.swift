@@ -20,7 +20,7 @@ func randomKeyRing() -> KeyRing {
 /// The shared state of a node without its threads, on one event loop that the test runs.
 final class TestNode {
     static let clusterName = "test"
-    /// How long a test waits for what should come at once.
+    /// The timeout for events that should happen at once.
     private static let patienceMilliseconds: UInt64 = 20_000
 
     let loop: EventLoop
@@ -89,7 +89,7 @@ final class TestNode {
     }
 }
 
-/// The calling side of a TCP connection.
+/// The client side of a TCP connection.
 final class TestConnection {
     private let descriptor: Int32
     private var input = ByteBuffer()

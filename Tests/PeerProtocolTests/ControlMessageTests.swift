@@ -12,7 +12,7 @@ import Testing
         }
     }
 
-    /// A body of a kind with these fields, and what stands behind them.
+    /// Whether a body of this kind, with these fields and trailing bytes, is malformed.
     private func malformed(
         _ kind: Frame.Kind,
         fields: (inout ByteBuffer) -> Void = { _ in },

@@ -83,8 +83,7 @@ enum FrameSamples {
         return ring
     }
 
-    /// A message of each case, several where a case has variants; the table, which is large, comes last.
-    /// Messages between control planes.
+    /// Messages between control planes: one of each case, or several if a case has variants.
     static func messages(_ random: inout Xoshiro256) -> [ControlMessage] {
         let orders: [NodeOrder] = [.drain, .drainByForce, .undrain, .resumeRebalancing]
         return [
@@ -373,7 +372,7 @@ enum FrameSamples {
     }
 }
 
-/// Reads a whole frame and everything in it, and writes it again; what every receiver does, in one place.
+/// Decodes a whole frame and all its contents, as the receivers do, and encodes it again.
 func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(MalformedBytes) -> [UInt8] {
     var buffer = ByteBuffer()
     switch kind {
@@ -421,7 +420,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     case .topology: try TopologyUpdate(body).append(to: &buffer)
     case .exchange, .exchangeReply:
         let start = Frame.begin(kind, in: &buffer)
-        // The body has its own length of fields.
+        // The body already includes the length of its fields.
         buffer.truncate(to: start + Frame.headerBytes)
         buffer.append(body)
         Frame.end(start, in: &buffer)
@@ -432,7 +431,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     return buffer.array()
 }
 
-/// Memory that ends where an unreadable page begins: one byte read too far ends the process.
+/// Memory that is followed by an unreadable page, so that reading one byte too far crashes the process.
 final class GuardedMemory {
     private let base: UnsafeMutableRawPointer
     private let capacity: Int

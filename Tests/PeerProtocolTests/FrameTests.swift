@@ -4,7 +4,7 @@ import Testing
 @testable import PeerProtocol
 
 @Suite struct FrameTests {
-    /// The whole frame at the front, and what it says of itself.
+    /// The kind and size of the first frame; nil if it is incomplete.
     private func whole(_ bytes: [UInt8]) throws -> (kind: Frame.Kind, consumed: Int)? {
         try bytes.withUnsafeBytes { raw in
             guard let (kind, body, consumed) = try Frame.next(in: raw) else { return nil }
@@ -41,7 +41,7 @@ import Testing
         for frame in FrameSamples.frames(&random) {
             for end in 0..<frame.count { #expect(try whole(Array(frame[..<end])) == nil) }
             #expect(try whole(frame)?.consumed == frame.count)
-            // What follows is not touched.
+            // Bytes after the frame are not consumed.
             let behind = frame + FrameSamples.bytes(1...9, &random)
             #expect(try whole(behind)?.consumed == frame.count)
         }
@@ -101,10 +101,10 @@ import Testing
                 case .request, .response, .entry, .orderReply, .resyncRequest, .pull, .evictions, .log, .question,
                     .answer,
                     .topology,
-                    // Older nodes end before the last text.
+                    // Older nodes omit the last text.
                     .doctorReply:
                     if let copy { #expect(Array(copy[Frame.headerBytes...]) == Array(body[..<count])) }
-                // Whole hashes fewer are a shorter list.
+                // A cut between two hashes gives a valid, shorter list.
                 case .accesses:
                     #expect((copy != nil) == (count % AccessesFrame.hashBytes == 1), "\(count) of \(body.count) bytes")
                     if let copy { #expect(Array(copy[Frame.headerBytes...]) == Array(body[..<count])) }
@@ -182,7 +182,7 @@ import Testing
             }
             guard let first else { continue }
             read += 1
-            // What was taken can be said again, and is the same then.
+            // A frame that was accepted and encoded again must survive a second round trip unchanged.
             let second = memory.with(first) { raw -> [UInt8]? in
                 guard let (kind, body, _) = try? Frame.next(in: raw) else { return nil }
                 return try? rewritten(kind, body)
@@ -192,7 +192,7 @@ import Testing
         #expect(read > 5000, "mutations must leave enough that can be read")
     }
 
-    /// Changes, cuts, grows or repeats; sometimes sets the length right again, so that the body is looked at.
+    /// Changes, truncates, extends or repeats bytes. Sometimes corrects the length, so that the body is parsed.
     private func mutate(_ bytes: inout [UInt8], _ random: inout Xoshiro256) {
         for _ in 0..<Int.random(in: 1...3, using: &random) where !bytes.isEmpty {
             let at = Int.random(in: 0..<bytes.count, using: &random)

@@ -325,7 +325,7 @@ import Testing
         }
     }
 
-    /// As nodes say it that know nothing of shared connections.
+    /// A hello as sent by nodes that do not support shared connections.
     private func shortHello(lane: UInt8) throws -> Hello {
         let hello = body { buffer in
             buffer.appendInteger(Frame.version)

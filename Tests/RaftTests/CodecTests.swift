@@ -71,7 +71,7 @@ import Testing
         #expect(encoded(Self.writes[1]) == [1, 3, 0, 0, 0, 0, 0, 0, 0, 0])
     }
 
-    /// Mutated bytes are an error or another message, and a node takes any message without harm to itself.
+    /// Mutated bytes decode to an error or to another message, and no message crashes the node.
     @Test func `mutated bytes stop nobody`() {
         var random = Xoshiro256(seed: 5)
         var nodes = [RaftCourse(), RaftCourse.leading(), RaftCourse(StoredLog())]

@@ -49,7 +49,7 @@ import Testing
         #expect(first.writes == [LogWrite(ballot: Ballot(term: 5, vote: RaftCourse.id(2)))])
         #expect(course.receive(request(), term: 5, from: 3).isEmpty)
         #expect(course.stored().messages(to: 2) == [granted])
-        // Asked again, it says so again, also after a restart.
+        // It grants a repeated request again, even after a restart.
         #expect(course.receive(request(), term: 5, from: 2).messages(to: 2) == [granted])
         var disk = RaftCourse.founding(1...3)
         disk.apply(first.writes[0])
@@ -104,7 +104,7 @@ import Testing
         let (isAsked, effects) = course.act { $0.handOff(to: nil, now: $1, effects: &$2) }
         #expect(isAsked && effects.messages(to: 3) == [.standForElection] && effects.messages(to: 2).isEmpty)
         #expect(course.propose([2]).0 == .refused(.busy))
-        // Nobody took over: it goes on.
+        // No node took over, so it remains the leader.
         _ = course.receive(.appended(received: 3, stored: 3), from: 3)
         _ = course.wait(299)
         _ = course.receive(.appended(received: 3, stored: 3), from: 3)

@@ -18,7 +18,7 @@ import Testing
         #expect(course.receive(.appended(received: 3, stored: 3), from: 2).applied.isEmpty)
         let told = course.stored()
         #expect(told.applied == [3])
-        // The others hear of it at once.
+        // The followers are notified at once.
         let last = LogSegment(previousIndex: 3, previousTerm: 2)
         #expect(told.messages(to: 2) == [.append(last, commitIndex: 3)])
     }
@@ -57,7 +57,7 @@ import Testing
         let effects = course.receive(.append(segment(after: 2, 1, terms: 3), commitIndex: 1), term: 3, from: 3)
         #expect(course.raft.last == (3, 3))
         #expect(effects.messages(to: 3) == [.appended(received: 3, stored: 1)])
-        // What is written now is not what will be there.
+        // The write in flight contains entries that were replaced since, and those do not count as stored.
         #expect(course.stored().messages(to: 3) == [.appended(received: 3, stored: 2)])
     }
 
@@ -68,7 +68,7 @@ import Testing
         _ = course.receive(.append(segment(after: 1, 1, terms: 1, 2, 2, 2), commitIndex: 1), term: 2, from: 2)
         let other = course.receive(.append(segment(after: 4, 3, terms: 3), commitIndex: 1), term: 3, from: 3)
         #expect(other.messages(to: 3) == [.mismatch(hint: 2)])
-        // A leader goes back to there, also behind what was stored: the follower's disk may have been cleared.
+        // A leader goes back to the hint, even below the stored index: the follower's disk may have been wiped.
         course = .leading()
         _ = course.propose([5])
         let again = course.receive(.mismatch(hint: 1), from: 2).messages(to: 2)
@@ -87,7 +87,7 @@ import Testing
         #expect(course.raft.forgottenIndex == 2)
         _ = course.receive(.append(segment(after: 0, 0, terms: 1, 2), commitIndex: 2), term: 3, from: 3)
         #expect(course.raft.forgottenIndex == 2)
-        // First its ballot, then the entries.
+        // It stores its ballot first, then the entries.
         for _ in 0..<3 { _ = course.stored() }
         #expect(course.raft.forgottenIndex == nil)
     }
@@ -102,7 +102,7 @@ import Testing
         for index in 3...6 as ClosedRange<UInt64> {
             let (answer, effects) = course.propose(Array(repeating: 0, count: index == 3 ? 1 : 50))
             #expect(answer == .accepted(index: index, term: 2))
-            // One message with entries is under way.
+            // Only one message with entries is in flight.
             #expect(effects.messages(to: 2).count == (index == 3 ? 1 : 0))
         }
         #expect(course.propose([]).0 == .refused(.busy))

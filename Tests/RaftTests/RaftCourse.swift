@@ -1,7 +1,7 @@
 import ClusterCore
 import Raft
 
-/// One node of a log, and what is said to it.
+/// One Raft node, and helpers that send it messages.
 struct RaftCourse {
     static func id(_ number: UInt64) -> NodeID { NodeID(high: 0, low: number) }
     static func founding(_ voters: ClosedRange<UInt64>) -> StoredLog {
@@ -40,7 +40,7 @@ struct RaftCourse {
         return (result, effects)
     }
 
-    /// Hands in a message of the node's present term, or of another.
+    /// Delivers a message of the node's current term, or of `term`.
     mutating func receive(_ content: RaftMessage.Content, term: UInt64? = nil, from sender: UInt64) -> [RaftEffect] {
         let message = RaftMessage(term: term ?? raft.term, content: content)
         return act { raft, now, effects in
@@ -63,7 +63,7 @@ struct RaftCourse {
 }
 
 extension [RaftEffect] {
-    /// What goes to a node.
+    /// The messages sent to a node.
     func messages(to number: UInt64) -> [RaftMessage.Content] {
         compactMap { effect in
             if case .send(let message, let receiver) = effect, receiver == RaftCourse.id(number) {
@@ -76,11 +76,11 @@ extension [RaftEffect] {
 
     var writes: [LogWrite] { compactMap { if case .store(let write) = $0 { write } else { nil } } }
 
-    /// The indices of entries that are handed to the owner.
+    /// The indices of the entries to apply.
     var applied: [UInt64] { compactMap { if case .apply(_, let index) = $0 { index } else { nil } } }
 }
 
 extension RaftMessage.Content {
-    /// The entries that it brings.
+    /// The entries that the message carries.
     var segment: LogSegment? { if case .append(let segment, _) = self { segment } else { nil } }
 }

@@ -69,13 +69,13 @@ import Testing
         }
     }
 
-    /// Seeds seldom come to this, so it is played (figure 3.7 of the dissertation).
+    /// Random seeds rarely reach this case, so it is scripted (figure 3.7 of the Raft dissertation).
     @Test(arguments: [RaftRules(), .without(\.commitsOwnTermOnly)])
     func `an entry of an earlier term that a majority has can still be lost`(rule: RaftRules) {
         let old = LogSegment(previousIndex: 1, previousTerm: 1, entries: [LogEntry(term: 2, content: .command([7]))])
         var disk = RaftCourse.founding(1...5)
         disk.apply(LogWrite(ballot: Ballot(term: 3), segment: old))
-        // The leader of term 4 has brought the entry of term 2 to a majority, and its own to nobody.
+        // The leader of term 4 has replicated the entry of term 2 to a quorum, and its own entry to no node.
         var leader = RaftCourse(disk)
         leader.raft.rules = rule
         _ = leader.waitForElection()
@@ -89,7 +89,7 @@ import Testing
         _ = leader.stored()
         for voter in [2, 3] as [UInt64] { _ = leader.receive(.appended(received: 2, stored: 2), from: voter) }
         #expect(leader.raft.isLeader && leader.raft.term == 4)
-        // One of that majority votes for a node that has an entry of term 3 in its place.
+        // A member of that quorum votes for a node that has an entry of term 3 at the same index.
         var voter = RaftCourse(disk)
         let request = VoteRequest(isPreVote: false, isHandoff: false, lastIndex: 2, lastTerm: 3)
         _ = voter.receive(.voteRequest(request), term: 5, from: 5)

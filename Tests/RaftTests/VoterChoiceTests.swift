@@ -24,9 +24,9 @@ import Testing
         #expect(VoterChoice.next(after: present, among: members(4, gone: [2])) == [1, 3, 4].map(RaftCourse.id))
         #expect(VoterChoice.next(after: present, among: members(3, gone: [2])) == present)
         #expect(VoterChoice.next(after: present, among: members(3, gone: [2, 3])) == present)
-        // Of five, the three that are well decide alone.
+        // Of five voters, only the three healthy ones remain.
         #expect(VoterChoice.next(after: ids(1...5), among: members(5, gone: [1, 2])) == ids(3...5))
-        // Who has left is no member.
+        // A node that has left is no longer a member.
         #expect(VoterChoice.next(after: present, among: members(2)) == ids(1...1))
         #expect(VoterChoice.next(after: present, among: []) == present)
     }

@@ -27,7 +27,7 @@ import Testing
         #expect(change() == .notFollowing(RaftCourse.id(2)))
         for follower in [2, 3] as [UInt64] { _ = course.receive(.appended(received: 2, stored: 2), from: follower) }
         #expect(finish() == .noChange && change() == nil && change() == .underWay)
-        // It counts before it is committed, and one voter is no majority any more.
+        // The change takes effect before it is committed, so the old voter alone is no longer a quorum.
         #expect(course.raft.newestVoters == VoterLists(ids(1), next: voters))
         #expect(course.raft.committedVoters == VoterLists(ids(1)))
         #expect(course.stored().applied.isEmpty && finish() == .tooEarly && course.raft.jointCommitted == nil)

@@ -95,7 +95,7 @@ private struct Counter: @unchecked Sendable {
             _ = mailbox.post(1)
             lock.unlock()
         }
-        // Long enough for the waiter to go to sleep on most machines; right on all.
+        // Long enough for the waiter to go to sleep on most machines; the test is valid either way.
         for _ in 0..<1000 { sched_yield() }
         #expect(mailbox.drain().isEmpty)
         lock.unlock()
@@ -170,7 +170,7 @@ private struct Counter: @unchecked Sendable {
     }
 
     @Test func `a name that cannot exist is an error that says so`() throws {
-        // A label has 63 bytes at most, so that no name server is asked.
+        // A DNS label may have at most 63 bytes, so this name fails without a query.
         let host = String(repeating: "x", count: 64) + ".invalid"
         let result = try resolve(HostAndPort(host: host, port: 1))
         guard case .failure(let error) = result else {

@@ -60,8 +60,8 @@ import Testing
         defer { [first, firstPeer, second, secondPeer, other, otherPeer].forEach(Socket.close) }
         var registrations: [Registration] = []
         var calls: [String] = []
-        // Both are readable in one batch. Whoever is called first removes both and gives the number of the second one,
-        // and both slots, to other owners.
+        // Both are readable in one batch. The first handler called removes both, and reuses the second descriptor's
+        // number and both slots for other owners.
         for descriptor in [first, second] {
             let handler = Handler { _ in
                 calls.append("old")
@@ -133,7 +133,7 @@ import Testing
                 let index = pairs.indices.randomElement(using: &random)
                 switch (Int.random(in: 0..<6, using: &random), index) {
                 case (0, _), (1, _), (_, nil):
-                    // More pairs than the first slots of a loop, fewer than the events of a turn.
+                    // More pairs than a loop's initial slots, but fewer than the events of one iteration.
                     if pairs.count == 200 { continue }
                     let (descriptor, peer) = socketPair()
                     let handler = Handler { events in
@@ -203,7 +203,7 @@ import Testing
         loop.run { now in
             turns.append(now.instant)
             if turns.count == 6 { loop.stop() }
-            // Odd numbers of nanoseconds, as the kernel counts in milliseconds.
+            // Not a whole number of milliseconds, which is the unit of the kernel's timeout.
             deadlines.append(now.instant.advanced(byNanoseconds: 3_000_001))
             return deadlines[deadlines.count - 1]
         }
@@ -311,7 +311,7 @@ import Testing
         var sum = 0
         var count = 0
         var messages: [Int] = []
-        // Without a deadline nothing but a wake-up brings a turn.
+        // Without a deadline, only a wake-up starts an iteration.
         loop.run { _ in
             mailbox.drain(into: &messages)
             count += messages.count

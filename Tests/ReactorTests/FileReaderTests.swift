@@ -39,7 +39,7 @@ import Testing
         let pool = try ReadPool(reading: mode == .buffered ? Self.makeFile(wantsDirect: false) : file)
         // Too small for all reads in flight.
         let reader = FileReader(pool: pool, waking: loop.waker, bufferBytes: 256 << 10)
-        // The host may lack it, and the results must be the same.
+        // The host may lack AIO, and the results must be the same.
         if mode != .threads { try? reader.startAIO() }
         return reader
     }

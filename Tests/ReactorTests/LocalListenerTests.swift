@@ -16,7 +16,7 @@ import Testing
         #expect(permissions() == 0o640)
         #expect(throws: SystemError(.listenLocally(path), EADDRINUSE)) { try LocalListener(path: path, mode: 0o700) }
         Socket.close(try LocalListener.connect(to: path))
-        // As a process leaves it that was killed.
+        // Leave the socket file behind, as a killed process does.
         Socket.close(listener.descriptor)
         let second = try LocalListener(path: path, mode: 0o700)
         #expect(permissions() == 0o700)

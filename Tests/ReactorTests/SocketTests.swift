@@ -13,13 +13,13 @@ import Testing
             error?.description == "cannot listen on \(endpoint): address already in use (EADDRINUSE); "
                 + "is another node or memcached running there?"
         )
-        // Every address of the host includes the one in use.
+        // The wildcard address includes the one in use.
         let everywhere = Endpoint(.v4(0), port: endpoint.port)
         #expect(throws: SystemError(.listen(everywhere), EADDRINUSE)) { try Socket.listen(on: everywhere) }
     }
 
     @Test func `a port is free again as soon as its listener is closed`() throws {
-        // An address that no other test uses, so that the kernel does not give the port to one.
+        // No other test uses this address, so the kernel cannot give the port to another test.
         let listener = try Socket.listen(on: Endpoint(.v4(0x7f00_0002), port: 0))
         let endpoint = try Socket.localEndpoint(of: listener)
         Socket.close(listener)
@@ -31,14 +31,14 @@ import Testing
         defer { Socket.close(socket) }
         let endpoint = try Socket.localEndpoint(of: socket)
         #expect(throws: SystemError(.bindDatagrams(endpoint), EADDRINUSE)) { try Socket.bindDatagrams(to: endpoint) }
-        // 203.0.113.0/24 is kept for documentation.
+        // 203.0.113.0/24 is reserved for documentation.
         let foreign = Endpoint(.v4(0xcb00_7107), port: 0)
         let error = #expect(throws: SystemError.self) { try Socket.listen(on: foreign) }
         #expect(error?.description.hasSuffix("(EADDRNOTAVAIL); no interface of this host has that address") == true)
     }
 
     @Test func `nobody listening is a refused connection`() throws {
-        // An address that no other test uses, so that the kernel does not give the port to one.
+        // No other test uses this address, so the kernel cannot give the port to another test.
         let listener = try Socket.listen(on: Endpoint(.v4(0x7f00_0003), port: 0))
         let endpoint = try Socket.localEndpoint(of: listener)
         Socket.close(listener)
@@ -79,7 +79,7 @@ import Testing
     }
 
     @Test func `without descriptors a connection waits until there are some`() async {
-        // A process of its own, as the limit holds for all of it.
+        // Runs in its own process, because the descriptor limit applies to the whole process.
         await #expect(processExitsWith: .success) {
             let listener = try Socket.listen(on: Endpoint(.v4(0x7f00_0001), port: 0))
             _ = try Socket.connect(to: try Socket.localEndpoint(of: listener))
@@ -239,7 +239,7 @@ import Testing
         let sender = DatagramSender()
         let message: [UInt8] = [1, 2, 3]
         let endpoint = try Socket.localEndpoint(of: target)
-        // The kernel begins to note arrivals a moment after it was asked to, and until then takes the time of reading.
+        // The kernel starts timestamping arrivals shortly after it is asked to; until then it uses the read time.
         let deadline = SystemClock.monotonic().advanced(byMilliseconds: 5000)
         var age: UInt64 = 0
         while age < 19_000_000, SystemClock.monotonic() < deadline {
@@ -247,7 +247,7 @@ import Testing
             #expect(message.withUnsafeBytes { sender.append($0, to: endpoint) })
             #expect(sender.flush(to: source).sent == 1)
             let sent = SystemClock.monotonic()
-            // It ages while time passes, for which nothing but the clock can be asked.
+            // Let the datagram age for 20 ms. There is no event to wait for, so poll the clock.
             while SystemClock.monotonic().milliseconds(since: sent) < 20 {}
             #expect(receiver.receive(from: target) == .datagrams(1))
             let most = SystemClock.monotonic().nanoseconds(since: before)

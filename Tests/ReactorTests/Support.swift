@@ -3,14 +3,14 @@ import Glibc
 import Reactor
 import Testing
 
-/// How long a test waits for what should come at once.
+/// The timeout for events that should happen at once.
 let patienceMilliseconds: UInt64 = 20_000
 
 let loopback = IPAddress.v4(0x7f00_0001)
 let anyPort = Endpoint(loopback, port: 0)
 
 extension EventLoop {
-    /// Runs the loop until `isDone` says so after a turn, or fails the test when patience ends.
+    /// Runs the loop until `isDone` is true after an iteration. Fails the test on a timeout.
     func run(until isDone: () -> Bool, sourceLocation: SourceLocation = #_sourceLocation) {
         let limit = readClock().instant.advanced(byMilliseconds: patienceMilliseconds)
         run { now in

@@ -53,7 +53,7 @@ import Testing
                 admin: endpoint
             )
         }
-        /// For n1 and n2, and then the same if forced.
+        /// The restart decisions for n1 and n2, first unforced and then forced.
         func turns(isUnderReplicated: Bool = false) -> [RestartTurn] {
             [("n1", false), ("n2", false), ("n1", true), ("n2", true)].map {
                 RestartTurn(of: $0, among: members, isUnderReplicated: isUnderReplicated, isForced: $1)

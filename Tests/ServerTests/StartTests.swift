@@ -11,7 +11,7 @@ import Testing
 
 /// A start, the preflight and `config check` refuse the same things.
 @Suite struct StartTests {
-    /// What a running node with these settings asks.
+    /// The preflight request that a running node with these settings sends.
     private func request(_ resolved: ResolvedSettings) throws -> Preflight.Request {
         let plan = try StartPlan(resolved, directory: DirectoryContents(reading: resolved.settings.dataDirectory))
         return Preflight.Request(

@@ -89,7 +89,7 @@ private func shown(_ key: String, variable text: String) throws -> String {
             let duration = "\(hours)" + pick("h", " hours ", "H") + "\(minutes)" + pick("m", "min", " minutes")
             #expect(Units.seconds(duration) == hours * 3600 + minutes * 60, "seed \(seed): \(duration)")
 
-            // Whatever comes must not trap.
+            // Arbitrary input must not trap.
             let noise = (0..<8).map { _ in pick("9", "99999999", ".", "T", "d", " ", "%", ":", "[", "\"", "é") }
                 .joined()
             for key in ["store.memory", "cluster.fill-delay", "client.listen"] {

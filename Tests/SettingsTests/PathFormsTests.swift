@@ -11,7 +11,7 @@ import Testing
         return layers
     }
 
-    /// With the settings that some paths need beside them.
+    /// Reads a setting, together with the other settings that some paths require.
     private func read(_ key: String, _ text: String, existing: Set<String> = []) throws -> (String?, isWarned: Bool) {
         var layers = layers(existing: existing)
         layers.environment = [

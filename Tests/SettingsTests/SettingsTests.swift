@@ -497,7 +497,7 @@ private func expectOthers(_ settings: NodeSettings) {
         let settings = running.settings
         #expect(settings.maxConnections == 5 && settings.rereplicationDelaySeconds == 8 && settings.logLevel == .debug)
         #expect(settings.idleTimeoutSeconds == 9 && settings.memoryBytes == 64 << 20 && settings.zone.isEmpty)
-        // What waits is named again, what was taken is not.
+        // A second reload reports the pending settings again, but not those already applied.
         let again = running.takeLive(from: newer)
         #expect(again.taken.isEmpty && again.waiting == ["zone", "store.memory"])
     }

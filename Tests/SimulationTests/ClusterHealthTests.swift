@@ -6,7 +6,7 @@ import Testing
 @testable import ClusterControl
 @testable import Simulation
 
-/// What the nodes of a simulated cluster say of it, from its start to the loss of its majority.
+/// The health that a simulated cluster's nodes report, from its start to the loss of its quorum.
 @Suite struct SimulatedHealthTests {
     private func level(_ world: World, _ index: Int) throws -> HealthLevel {
         let process = try #require(world.nodes[index].process)
@@ -17,7 +17,7 @@ import Testing
         world.run(atMostMilliseconds: 60_000) { (try? self.level(world, index)) == level }
     }
 
-    /// A cluster that was young, and is well.
+    /// A cluster that has finished starting and is healthy.
     private func cluster(_ count: Int) throws -> World {
         var options = WorldOptions(seed: 81)
         options.nodes = count
@@ -31,7 +31,7 @@ import Testing
         return world
     }
 
-    /// Lets time pass, in which no node may see a reason to wake anybody.
+    /// Lets time pass, and checks that no node reports a health level that would page an operator.
     private func expectCalm(_ world: World, milliseconds: Int) {
         var alarms: Set<String> = []
         for _ in 0..<(milliseconds / 20) {
@@ -64,7 +64,7 @@ import Testing
             let process = try #require(world.nodes[index].process)
             return process.control.snapshot(now: world.now(process))
         }
-        // Until all have told what they have.
+        // Wait until all nodes have reported what they store.
         world.run(milliseconds: 1000)
         let before = try snapshot(0)
         let plan = DrainPlan(of: before.members[2], before, replicas: 1)

@@ -12,7 +12,7 @@ import Testing
         return number
     }
 
-    /// What is said of a cas from 50 to 60 over a write that was seen at 20.
+    /// The checker's failures for a cas from time 50 to 60 over a write that was read at time 20.
     private func judge(_ expected: Int) -> [String] {
         var failures: [String] = []
         history.onFailure = { failures.append($0) }

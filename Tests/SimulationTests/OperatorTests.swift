@@ -6,7 +6,7 @@ import Testing
 @testable import Membership
 @testable import Simulation
 
-/// What an operator says to a node of a simulated cluster, beside drains, and what it does to connections.
+/// Admin operations on a simulated cluster, other than drains, and their effect on connections.
 @Suite struct OperatorTests {
     private func world(_ nodes: Int, seed: UInt64) -> World {
         var options = WorldOptions(seed: seed)
@@ -184,7 +184,7 @@ import Testing
         for index in [0, 2, 4] {
             #expect(try snapshot(world, index).rebalancePause?.lost == ["n2", "n4"], "node \(index)")
         }
-        // The re-replication delay is over, and replicas that can prove themselves serve every slice.
+        // The re-replication delay is over, and in-sync replicas have taken over, so every slice is served.
         world.run(milliseconds: 12_000)
         for index in [0, 2, 4] {
             let snapshot = try snapshot(world, index)
@@ -207,14 +207,14 @@ import Testing
         try awaits(world, .down, of: "n3", at: 0)
         world.run(milliseconds: 6000)
         #expect(try ringSize(world, 0) == 2)
-        // A lost datagram may have made the other suspect for a moment.
+        // A lost datagram may have made the other survivor suspect for a moment.
         #expect(try snapshot(world, 0).rebalancePause == nil)
         world.settle(within: 30_000)
         #expect(world.failures == [])
     }
 
-    /// The rebalance pause is each node's own. A node that keeps a lost member in its ring for longer hands slices to
-    /// others than those think right; nothing is lost by that, and all agree once it is over.
+    /// Each node decides on a rebalance pause by itself. A node that keeps a failed member in its ring for longer hands
+    /// off slices differently from the others. That loses no data, and all agree once the pause ends.
     @Test func `a node that pauses rebalancing alone disagrees with the others for a while, and nothing else`() throws {
         var options = WorldOptions(seed: 71)
         options.nodes = 4

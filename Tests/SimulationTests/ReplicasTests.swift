@@ -4,7 +4,7 @@ import Testing
 
 @testable import Simulation
 
-/// Which replicas there are while nodes form a cluster, and while one of them is late.
+/// Replica placement while nodes bootstrap a cluster, and while one of them is late.
 @Suite struct ReplicasTests {
     private func world(clients: Int, seed: UInt64) -> World {
         var options = WorldOptions(seed: seed)
@@ -16,7 +16,7 @@ import Testing
         return world
     }
 
-    /// Slices without a replica beside their primary.
+    /// Counts the slices that have a primary but no replica.
     private func lonelySlices(_ world: World) -> Int {
         var count = 0
         for process in world.nodes.compactMap(\.process) {
@@ -27,7 +27,7 @@ import Testing
         return count
     }
 
-    /// Else a crash right after a pause of one node would lose what another had.
+    /// Otherwise a crash of one node right after a pause of another would lose items.
     @Test(arguments: 0..<3)
     func `who pauses for a moment stays a replica of what nobody writes to`(_ paused: Int) {
         let world = world(clients: 24, seed: 71)
@@ -41,15 +41,15 @@ import Testing
             most = max(most, lonelySlices(world))
         }
         world.resume(paused)
-        // As many as there were writes in that time.
+        // Only the slices that were written during the pause lose their replica.
         #expect(most < 400)
         world.run(milliseconds: 2000)
         #expect(lonelySlices(world) == 0)
         #expect(world.failures == [])
     }
 
-    /// Whoever comes first by some milliseconds must not have all slices to itself: what is written as soon as all take
-    /// clients would be lost with it.
+    /// A node that starts a few milliseconds early must not hold all slices alone, or its failure would lose the first
+    /// writes.
     @Test(arguments: [1, 3, 10, 40, 70, 150])
     func `a new cluster has all replicas when it takes clients`(_ milliseconds: UInt64) {
         for late in 0..<2 {

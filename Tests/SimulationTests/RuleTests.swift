@@ -5,7 +5,7 @@ import Testing
 
 @testable import Simulation
 
-/// Rules of the control plane that are switched off: the named invariant must break, and hold where they are on.
+/// Switches off rules of the control plane. The named invariant must break without its rule, and hold with it.
 @Suite struct RuleTests {
     private func failures(_ rules: ReplicationRules, _ nodes: Int = 4, _ body: (World) -> Void) -> [String] {
         var options = WorldOptions(seed: 81)

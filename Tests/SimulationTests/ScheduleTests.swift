@@ -66,7 +66,7 @@ import Testing
         let verbs = Set(parts.flatMap { $0.dropFirst() }.map { String($0.prefix { $0 != " " }) })
         let options = Set(parts.flatMap { $0[0].split(separator: " ") }.map { String($0.prefix { $0 != "=" }) })
         #expect(Scenario.Step.Verb.allCases.filter { !verbs.contains($0.rawValue) } == [])
-        // That one switches a rule off, for controls.
+        // That option switches a rule off, so only control runs use it.
         #expect(Schedule.Option.allCases.filter { !options.contains($0.rawValue) } == [.takesOvertaken])
     }
 

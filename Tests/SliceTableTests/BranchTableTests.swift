@@ -3,13 +3,13 @@ import Testing
 
 @testable import SliceTable
 
-/// Where two tables parted, as far as they remember.
+/// Finding the point at which two tables forked, from the history that they keep.
 @Suite struct BranchTableTests {
     private func branch(_ founder: UInt64, at index: UInt64) -> Branch {
         Branch(founder: NodeGeneration(node: NodeID(high: 0, low: founder), generation: 1), sharedIndex: index)
     }
 
-    /// A table that came through branches which began so many entries apart.
+    /// A table that has gone through one fork for each founder, ten entries apart.
     private func table(_ founders: [UInt64]) -> BranchTable {
         founders.enumerated().reduce(BranchTable()) { $0.branched(branch($1.element, at: UInt64($1.offset * 10))) }
     }

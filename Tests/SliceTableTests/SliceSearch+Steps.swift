@@ -2,7 +2,7 @@ import ClusterCore
 
 @testable import SliceTable
 
-/// The steps of the small world: what the log, the nodes, the clients and misfortune may do next.
+/// The model's steps: what the log, the nodes, the clients and faults may do next.
 extension SliceSearch {
     mutating func step(
         _ world: World,
@@ -22,7 +22,7 @@ extension SliceSearch {
         if isTelling { names.append(name()) }
     }
 
-    /// An entry becomes the log's last, if it does anything.
+    /// Appends an entry to the log, if it has any effect.
     private mutating func record(
         _ entry: UInt16,
         _ world: World,
@@ -90,7 +90,7 @@ extension SliceSearch {
         step(world, "n\(index) applies epoch \(view.row.epoch), copies \(view.row.inSync.slots)") { $0[index] = node }
     }
 
-    /// Whether a replica takes a stream of a primary in an epoch that is new to it.
+    /// Whether a replica accepts a primary's stream in an epoch that is new to it.
     private func joins(_ world: World, _ replica: Int, epoch: UInt32) -> Bool {
         let node = world[replica]
         guard node.isRunning, node.servingState.servingEpoch == 0, epoch > node.streamEpoch else { return false }
@@ -138,7 +138,7 @@ extension SliceSearch {
                     world[index].content = world.lastWrite
                     world[index].isPending = true
                     world[index].answerer = answerer
-                    // Only a failover read can tell.
+                    // Only a failover read can observe this flag.
                     world[index].isTentative =
                         world.mayReadInFailover
                         && !node.servingState.awaitedReplicas(view).isSubset(of: view.row.inSync)
@@ -159,7 +159,7 @@ extension SliceSearch {
                 world[Int(replica)].content = node.content
                 world[Int(replica)].leader = UInt8(index)
                 world[Int(replica)].streamEpoch = node.streamEpoch
-                // Whatever has become of the lease under which it was written.
+                // The replica replies even if the lease under which the write was made has expired.
                 if Int(node.answerer) == Int(replica) + 1 { world.seen = max(world.seen, node.content) }
             }
         }
@@ -252,7 +252,7 @@ extension SliceSearch {
         }
     }
 
-    // MARK: The world
+    // MARK: Faults and leases
 
     private mutating func happen(_ world: World, _ index: Int, _ node: World.Node) {
         let table = tables[Int(world.newest)]
@@ -282,7 +282,7 @@ extension SliceSearch {
     }
 
     private mutating func end(_ world: World, _ index: Int, _ node: World.Node, _ table: SliceTable) {
-        // The generation that the table knows; after a restart that is not the node's any more.
+        // The generation that the table records, which after a restart is not the node's current one.
         let last = (1...UInt64(node.generation)).first {
             !table.hasEnded(NodeGeneration(node: Self.id(index), generation: $0))
         }
@@ -315,7 +315,7 @@ extension SliceSearch {
         }
     }
 
-    /// What follows an end: the slice starts empty, or the node's next generation begins.
+    /// The steps after a fencing: the slice starts empty, or the node's next generation begins.
     private mutating func beginAgain(_ world: World, _ index: Int, _ node: World.Node, _ table: SliceTable) {
         let row = table[0]
         if row.inSync.isEmpty, node.isRunning {
@@ -338,11 +338,11 @@ extension SliceSearch {
                 world[index] = node
             }
         }
-        // A generation may take part before anything is given to it.
+        // A generation may be recorded in the log before any slice is assigned to it.
         if node.isRunning {
             record(number(of: .begin(nodeGeneration(index, world))), world, "n\(index)'s life takes part")
         }
-        // A node that has applied its own end serves nothing; its process goes on with the next generation.
+        // A node that has applied its own fencing serves nothing; its process continues with the next generation.
         let own = nodeGeneration(index, world)
         guard node.isRunning, view(world.table(at: node), index, node).hasEnded else { return }
         let following = NodeGeneration(node: own.node, generation: own.generation + 1)

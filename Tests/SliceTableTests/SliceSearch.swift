@@ -2,17 +2,17 @@ import ClusterCore
 
 @testable import SliceTable
 
-/// Every interleaving of a small world under the rules of the table and of a slice at a node, as they run in a node.
+/// Explores every interleaving of a small model, using the production rules of the table and of a slice on a node.
 ///
-/// An entry is recorded in one step, and every node applies the entries in order at its own pace. Leases end at any
-/// moment; an ended generation gets none, and is over once its last one has ended. Breadth first, so the first harm that is
-/// found is a shortest way there.
+/// An entry is committed in one step, and every node applies the entries in order at its own pace. Leases may expire at
+/// any moment; a fenced generation gets no new lease, and is over once its last one has expired. The search is breadth
+/// first, so the first violation found has a shortest trace.
 struct SliceSearch {
     typealias World = SliceWorld
 
     struct Result {
         var worlds = 0
-        /// What went wrong, and the way there; nil where nothing did.
+        /// The violation, or nil if there is none. `way` has the steps that lead to it.
         var harm: String?
         var way: [String] = []
     }
@@ -22,11 +22,11 @@ struct SliceSearch {
     /// Tables and entries by number, so that worlds are small.
     var tables: [SliceTable] = []
     var tableNumbers: [SliceTable: UInt16] = [:]
-    /// What each generation of each node sees in each table, and whether it has ended there.
+    /// Each node generation's view of each table, and whether that table has fenced it.
     var views: [(view: SliceView, hasEnded: Bool)] = []
     var entries: [TableEntry] = [.over(NodeGeneration(node: NodeID(high: 0, low: 0), generation: 0))]
     var entryNumbers: [TableEntry: UInt16] = [:]
-    /// Which table an entry makes of another one: the same where it does nothing.
+    /// The table that results from applying an entry to a table; the same table if the entry has no effect.
     var followers: [UInt32: UInt16] = [:]
 
     // What `expand` found.
@@ -49,7 +49,7 @@ struct SliceSearch {
         var changed: [Int] = []
         let nodeGenerations = (0..<World.nodeCount).map { NodeGeneration(node: Self.id($0), generation: 1) }
         table.apply(.startEmpty([SliceAssignment(0..<1, to: nodeGenerations)], knownIndex: 0), at: 1, changed: &changed)
-        // The table numbers nodes in the order in which it hears of them; here all are known from the start.
+        // The table numbers nodes in order of first appearance; here all are known from the start.
         for replica in ownerCount..<World.nodeCount {
             let drop = SliceChange(
                 .drop(nodeGenerations[replica]),
@@ -98,7 +98,7 @@ struct SliceSearch {
         return Result(worlds: worlds.count)
     }
 
-    /// The first world from which, without further faults, no way leads to one in which the slice is served.
+    /// The first world from which no fault-free path leads to a world in which the slice is served.
     private func firstStuck(_ worlds: [World], _ ways: [(from: Int, to: Int)]) -> Int? {
         var isFine = worlds.map { world in
             let row = tables[Int(world.newest)][0]
@@ -133,7 +133,7 @@ struct SliceSearch {
 
     // MARK: Tables and entries
 
-    /// No node lives more often.
+    /// The highest generation that a node can reach.
     static let generationMax: UInt64 = 4
 
     static func id(_ index: Int) -> NodeID { NodeID(high: 0, low: UInt64(index + 1)) }
@@ -162,7 +162,7 @@ struct SliceSearch {
         return UInt16(entries.count - 1)
     }
 
-    /// What a node knows that has reached a table, or would.
+    /// The view that a node has, or would have, at a table.
     func view(_ table: UInt16, _ index: Int, _ node: World.Node) -> (view: SliceView, hasEnded: Bool) {
         views[(Int(table) * World.nodeCount + index) * Int(Self.generationMax) + Int(node.generation) - 1]
     }

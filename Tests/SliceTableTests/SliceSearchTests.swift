@@ -6,7 +6,7 @@ import Testing
 @Suite struct `Every interleaving` {
     typealias Budget = SliceWorld.Budget
 
-    /// What may happen beside what always may: any order, late readers of the log, leases that end.
+    /// Budgets for faults and writes. Reordering, lagging log readers and lease expiry are always possible.
     private static let small: [Budget] = [
         Budget(writes: 2, crashes: 1, drops: 1),
         Budget(writes: 1, crashes: 2, drops: 0),
@@ -21,7 +21,7 @@ import Testing
         Budget(writes: 1, drops: 0, transfers: 1, failoverReads: 1),
     ]
 
-    /// Some hundred thousand worlds each.
+    /// Each of these reaches a few hundred thousand worlds.
     private static let large: [Budget] = [
         Budget(writes: 1, crashes: 1, drops: 1, transfers: 1),
         Budget(writes: 0, crashes: 1, falseEnds: 1, drops: 0, transfers: 1),
@@ -62,7 +62,7 @@ import Testing
         let result = search.run(budget, ownerCount: ownerCount)
         let harm = try #require(result.harm)
         print((["without \(rule.name):"] + result.way).joined(separator: "\n  "), "\n  => \(harm)")
-        // It is the rule that prevents it.
+        // With the rule switched on, the same search must find no violation.
         if !Self.isOptimized { return }
         search = SliceSearch()
         #expect(search.run(budget, ownerCount: ownerCount).harm == nil)

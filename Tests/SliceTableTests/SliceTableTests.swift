@@ -8,7 +8,7 @@ import Testing
         NodeGeneration(node: NodeID(high: 0, low: node), generation: generation)
     }
 
-    /// Nodes 1 to 3 have all slices, in thirds that each of them serves.
+    /// Nodes 1 to 3 store all slices, and each is the primary of a third.
     private struct Course {
         var table = SliceTable()
         var changed: [Int] = []
@@ -18,7 +18,7 @@ import Testing
         mutating func apply(_ entry: TableEntry) -> Int {
             changed = []
             table.apply(entry, at: table.appliedIndex + 1, changed: &changed)
-            // The others only no longer wait for a lease.
+            // The other slices in `changed` have only stopped waiting for a lease to expire.
             return Set(changed).count { table[$0].revision == table.appliedIndex }
         }
 
@@ -49,7 +49,7 @@ import Testing
         let row = course.table[5000]
         #expect(row.primary == course.table.slot(of: nodeGeneration(2)) && row.inSync.count == 3)
         #expect(row.epoch == 1 && row.emptyEpoch == 1 && row.previous == nil)
-        // Once somebody has them they do not.
+        // Slices that already have owners do not start empty again.
         #expect(course.apply(.startEmpty([SliceAssignment(0..<9, to: [nodeGeneration(3)])], knownIndex: 1)) == 0)
         #expect(SliceTable()[9].primary == nil)
     }
@@ -64,7 +64,7 @@ import Testing
                 && course.table[0].inSync.count == 3
         )
         #expect(course.apply(.add(nodeGeneration(4)), by: nodeGeneration(4), 0..<1) == 0)
-        // Runs that are no slices are left out.
+        // Parts of a range outside the valid slices are ignored.
         #expect(course.apply(.drop(nodeGeneration(3)), by: nodeGeneration(1), -5..<1, 16_380..<99_999) == 1)
     }
 
@@ -79,7 +79,7 @@ import Testing
         #expect(course.apply(add) == 0)
     }
 
-    /// Else its sender could not know whether it may come again.
+    /// Otherwise its sender could not know whether a duplicate may still take effect.
     @Test func `a refused entry counts as the last one`() {
         var course = course()
         #expect(course.apply(.end(nodeGeneration(4), isOver: true, reassignments: [])) == 0)
@@ -100,7 +100,7 @@ import Testing
         // Any other entry of the new primary settles it too.
         course.apply(.drop(nodeGeneration(3)), by: nodeGeneration(2), 1..<2)
         #expect(course.table[1].previous == nil && course.table[1].primary == second)
-        // Who has not released the slice may call it off.
+        // The previous primary may cancel the handoff until it has released the slice.
         course.apply(.drop(nodeGeneration(2)), by: nodeGeneration(1), 2..<3)
         #expect(course.table[2].primary == first && course.table[2].epoch == 3 && course.table[2].inSync.count == 2)
     }
@@ -122,17 +122,17 @@ import Testing
         course.apply(.transfer(to: nodeGeneration(2)), by: nodeGeneration(1), 1..<2)
         course.apply(.transfer(to: nodeGeneration(1)), by: nodeGeneration(2), 5000..<5001)
         let reassignments = [SliceAssignment(0..<4000, to: [nodeGeneration(3)])]
-        // All slices had a replica there.
+        // Every slice had a replica on that node.
         #expect(course.apply(.end(nodeGeneration(1), isOver: false, reassignments: reassignments)) == Slice.count)
         let slots = [nodeGeneration(2), nodeGeneration(3)].map { course.table.slot(of: $0) }
         #expect(course.table[0].primary == slots[0] && course.table[2].primary == slots[1])
         #expect(course.table[4000].primary == slots[0] && course.table[4000].epoch == 2)
-        // Who served before gets it back; who was to take over stays.
+        // A handoff to the fenced node reverts to the previous primary; a handoff from it stands.
         #expect(course.table[5000].primary == slots[0] && course.table[5000].epoch == 3)
         #expect(course.table[1].primary == slots[0] && course.table[1].epoch == 2)
         #expect(course.table.hasEnded(nodeGeneration(1)) && course.table.unfinishedEnds == [nodeGeneration(1)])
         #expect(!course.table.view(of: 0, as: nodeGeneration(2)).areEarlierOver)
-        // It never served this one.
+        // The fenced node never served this slice.
         #expect(course.table.view(of: 6000, as: nodeGeneration(2)).areEarlierOver)
         course.apply(.over(nodeGeneration(1)))
         #expect(course.table.view(of: 0, as: nodeGeneration(2)).areEarlierOver)
@@ -144,12 +144,12 @@ import Testing
         for other in [2, 3] as [UInt64] { course.apply(.drop(nodeGeneration(other)), by: nodeGeneration(1), 0..<2) }
         course.apply(.end(nodeGeneration(1), isOver: false, reassignments: []))
         #expect(course.table[0].inSync.isEmpty)
-        // The generation between was another process, and had nothing.
+        // The generation in between ran in another process, and had no items.
         #expect(course.apply(.resume(nodeGeneration(1, 3), after: 0)) == 0)
         #expect(course.apply(.resume(nodeGeneration(1, 2), after: 1)) == 2)
         #expect(course.table[0].epoch == 2 && course.table[0].emptyEpoch == 1 && course.table.unfinishedEnds.isEmpty)
         #expect(course.table.slot(of: nodeGeneration(1, 2)) == course.table[0].primary)
-        // The table remembers that the last one ended.
+        // The table remembers that the previous generation was fenced.
         #expect(course.table.hasEnded(nodeGeneration(1)) && !course.table.hasEnded(nodeGeneration(1, 2)))
         #expect(course.apply(.add(nodeGeneration(1)), by: nodeGeneration(2), 5000..<5001) == 1)
         #expect(course.table[5000].inSync.count == 2)
@@ -161,7 +161,7 @@ import Testing
         course.apply(.end(nodeGeneration(1), isOver: true, reassignments: []))
         #expect(course.apply(.begin(nodeGeneration(1, 2))) == 2)
         #expect(course.table[0].primary == nil)
-        // So the generation after that one has nothing to go on with.
+        // So the generation after that one has no items to resume with.
         course.apply(.end(nodeGeneration(1, 2), isOver: false, reassignments: []))
         #expect(course.apply(.resume(nodeGeneration(1, 3), after: 2)) == 0)
     }
@@ -169,7 +169,7 @@ import Testing
     @Test func `the end of a generation that had nothing gives the next one nothing`() {
         var course = course()
         for other in [2, 3] as [UInt64] { course.apply(.drop(nodeGeneration(other)), by: nodeGeneration(1), 0..<2) }
-        // The log has not heard of the second generation before its end.
+        // The second generation is fenced before the log has recorded its beginning.
         #expect(course.apply(.end(nodeGeneration(1, 2), isOver: false, reassignments: [])) > 0)
         #expect(course.table[0].primary == nil && course.apply(.resume(nodeGeneration(1, 3), after: 2)) == 0)
     }
@@ -180,7 +180,7 @@ import Testing
         course.apply(.begin(nodeGeneration(4)))
         let slot = course.table.slot(of: nodeGeneration(4))
         #expect(slot == 3 && course.table.nodeGeneration(in: 3) == nodeGeneration(4))
-        // The next one waits for its end, and takes over the slot.
+        // The next generation gets the slot only after this one is fenced.
         course.apply(.begin(nodeGeneration(4, 2)))
         #expect(course.table.slot(of: nodeGeneration(4, 2)) == nil && course.table.slot(of: nodeGeneration(4)) == slot)
         course.apply(.end(nodeGeneration(4), isOver: false, reassignments: []))
@@ -203,7 +203,7 @@ import Testing
             return losses.ended + losses.unreachable
         }
         course.apply(.drop(nodeGeneration(3)), by: nodeGeneration(1), slices)
-        // Of the first ten slices there is nobody left, of the others somebody who cannot be asked.
+        // After nodes 1 and 2 are lost, the first ten slices have no replica; the others have one on node 3 only.
         #expect(losses(there: nodeGeneration(1), nodeGeneration(2), nodeGeneration(3)).isEmpty)
         lose(nodeGeneration(1), nodeGeneration(2))
         #expect(losses(there: nodeGeneration(3)) == [SliceLoss([slices], of: [nodeGeneration(2)])])
@@ -212,7 +212,7 @@ import Testing
                 SliceLoss([slices], of: [nodeGeneration(2)]), SliceLoss([10..<Slice.count], of: [nodeGeneration(3)]),
             ]
         )
-        // What was lost before the branches parted is no news there.
+        // Losses from before the fork are not reported to the other side.
         #expect(losses(after: course.table.appliedIndex, there: nodeGeneration(3)).isEmpty)
         course.apply(
             .startEmpty([SliceAssignment(slices, to: [nodeGeneration(3)])], knownIndex: course.table.appliedIndex)

@@ -2,31 +2,31 @@ import ClusterCore
 
 @testable import SliceTable
 
-/// One slice with one key on three nodes, as it is at one moment. Writes are numbered, so that "older" can be seen.
+/// One state of a slice with one key on three nodes. Writes are numbered, so that stale reads can be detected.
 struct SliceWorld: Hashable {
     static let nodeCount = 3
-    /// A node is so many entries late at most; then the log waits for it.
+    /// A node lags by at most this many entries; beyond that, the log waits for it.
     static let lagMax: UInt8 = 7
 
-    /// A node as it is, and how far it has read the log.
+    /// A node's state, and how far it has applied the log.
     struct Node: Hashable {
         /// Tables of the log that it has not applied yet.
         var lag: UInt8 = 0
         var isRunning = true
-        /// Where the node neither serves nor has ended it always can have one, so it has.
+        /// Normalized to true while the node is neither serving nor fenced, because it could always get a lease then.
         var hasLease = true
         var generation: UInt8 = 1
-        /// The write that it has; 0 where it has nothing.
+        /// The number of the write that it stores; 0 if it has none.
         var content: UInt8 = 0
-        /// Whether that write is not answered yet, and which replicas have it.
+        /// Whether that write is still unacknowledged, and which replicas have it.
         var isPending = false
         var acknowledged: UInt8 = 0
-        /// The replica that tells the client when it has the write, counted from 1; 0: the node itself does.
+        /// The replica that replies to the client once it has the write, counted from 1; 0 if this node replies.
         var answerer: UInt8 = 0
-        /// Whose stream it follows as a replica, or its own; of which epoch.
+        /// The node whose stream it follows (itself if it is the primary), and that stream's epoch.
         var leader: UInt8 = 0
         var streamEpoch: UInt8 = 0
-        /// What it proposed, by number; 0 where that is decided.
+        /// The number of its pending proposal; 0 if there is none.
         var message: UInt16 = 0
         /// Whether `content` was written while a replica was being added.
         var isTentative = false
@@ -41,14 +41,14 @@ struct SliceWorld: Hashable {
         var gone: UInt8
     }
 
-    /// What may still happen.
+    /// How many events of each kind may still happen.
     struct Budget: Hashable {
         var writes: UInt8 = 1
         var crashes: UInt8 = 0
-        /// Generations that end though they are well.
+        /// Generations that are fenced although they are healthy.
         var falseEnds: UInt8 = 0
         var returns: UInt8 = 0
-        /// Replicas that are dropped though they are well.
+        /// Replicas that are dropped although they are healthy.
         var drops: UInt8 = 2
         var adds: UInt8 = 0
         var transfers: UInt8 = 0
@@ -64,14 +64,14 @@ struct SliceWorld: Hashable {
     var second = Node()
     var third = Node()
     var budget: Budget
-    /// A proposal that is still on its way a second time, by number.
+    /// The number of a proposal whose duplicate is still in flight.
     var double: UInt16 = 0
     var lastWrite: UInt8 = 0
-    /// The newest write that a client heard of.
+    /// The newest write that a client has observed.
     var seen: UInt8 = 0
-    /// Writes up to this one are gone with the last replica.
+    /// Writes up to this one were lost with the last replica.
     var gone: UInt8 = 0
-    /// The epoch that is to begin with nothing; 0 where none is or somebody serves in it.
+    /// The epoch that is to start empty; 0 if there is none, or a node already serves in it.
     var emptyEpoch: UInt32 = 0
 
     init(table: UInt16, budget: Budget) {
@@ -108,9 +108,9 @@ struct SliceWorld: Hashable {
         for index in 0..<Self.nodeCount where self[index].isRunning { self[index].lag += 1 }
     }
 
-    /// Makes worlds equal that nothing can tell apart.
+    /// Normalizes the world, so that indistinguishable worlds are equal.
     ///
-    /// - Parameter ended: a bit for each node whose generation has ended by the log.
+    /// - Parameter ended: a bit for each node whose generation the log has fenced.
     mutating func normalize(ended: UInt8) {
         var longest: UInt8 = 0
         for index in 0..<Self.nodeCount {

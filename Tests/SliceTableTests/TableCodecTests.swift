@@ -68,7 +68,7 @@ import Testing
                 Issue.record("\(count) of \(bytes.count) bytes are read: \(entry)")
             }
         }
-        // From the second slice to the first.
+        // An empty range of slices, 1..<1, is malformed.
         #expect(entries(encoded([Self.change(.settle)]).dropLast(4) + [1, 0, 1, 0]) == nil)
     }
 

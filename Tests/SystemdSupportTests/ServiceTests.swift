@@ -4,7 +4,7 @@ import Testing
 
 @testable import SystemdSupport
 
-/// A datagram socket as the service manager has it; closed and removed at the end.
+/// A datagram socket like the service manager's. It is closed and removed at the end.
 private final class FakeManager {
     let path: String
     private let descriptor: Int32
@@ -29,7 +29,7 @@ private final class FakeManager {
         unlink(path)
     }
 
-    /// The next datagram; nil where none waits.
+    /// The next datagram, or nil if none is queued.
     func receive() -> String? {
         var buffer = [UInt8](repeating: 0, count: 4096)
         let count = recv(descriptor, &buffer, buffer.count, Int32(MSG_DONTWAIT))

@@ -20,7 +20,7 @@ enum SourceTree {
         String(file.path().dropFirst(root.path().count))
     }
 
-    /// A line without what stands behind `//` and without what stands in quotation marks.
+    /// A line without its `//` comment and its string literals.
     static func code(_ line: Substring) -> String {
         var text = ""
         var isQuoted = false

@@ -1,9 +1,9 @@
 import Foundation
 import Testing
 
-/// What the compiler does not check: that pure targets ask for nothing, and that the tree holds what belongs there.
+/// Checks what the compiler does not: that pure targets do no I/O, and that the tree holds only what belongs there.
 @Suite struct TidyTests {
-    /// The targets that only decide; must be those that Package.swift declares with `pure(…)`.
+    /// The targets without I/O. They must match those that Package.swift declares with `pure(…)`.
     private static let pureTargets = [
         "Base/Accounts", "Base/ClusterCore", "Cluster/ClusterLog", "Cluster/HashRing",
         "Cluster/Leases", "Cluster/Membership", "Cluster/Raft", "Cluster/SliceTable", "Control/ClusterControl",
@@ -12,13 +12,13 @@ import Testing
         "Tools/Simulation", "Tools/SimulationSupport", "Data/Bridge",
     ]
 
-    /// Words that code of a pure target may not say, as regular expressions.
+    /// Regular expressions that the code of a pure target must not match.
     private static let forbidden = [
         #"\bimport\s+(Foundation|FoundationEssentials|Synchronization|Dispatch|Logging|Reactor|CLinux)\b"#,
         #"\bContinuousClock\b"#, #"\bSuspendingClock\b"#, #"\bclock_gettime\b"#, #"\bgettimeofday\b"#, #"\bDate\("#,
         #"\bTask\b(?!:)"#, #"\basync\b"#, #"\bawait\b"#, #"\bSystemRandomNumberGenerator\b"#, #"\bprint\("#,
         #"\bpthread_"#, #"\bm(un)?map\("#, #"\bgetenv\("#, #"\.hashValue\b"#,
-        // Chance is handed in: `using:` must follow within the call.
+        // Randomness must be passed in: `using:` must follow within the call.
         #"\.random\((?![^\n]*using:)"#, #"\.shuffled\(\)"#, #"\.shuffle\(\)"#, #"\.randomElement\(\)"#,
     ]
 
@@ -69,7 +69,7 @@ import Testing
         #expect(try complaints(line).isEmpty)
     }
 
-    /// All of Foundation would bring 40 MB of texts in all languages along; `test_package.py` looks at the program's size.
+    /// Full Foundation would add 40 MB of locale data; `test_package.py` checks the program's size.
     @Test func `the program uses the essentials of Foundation only`() throws {
         for file in SourceTree.files("Sources", endings: [".swift"]) {
             let text = try String(contentsOf: file, encoding: .utf8)
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func `nothing is left to be done in any file`() throws {
-        // Put together, or this file would find itself.
+        // The marks are concatenated, so that this file does not match them.
         let marks = ["TO" + "DO", "FIX" + "ME", "XX" + "X"]
         for folder in ["Sources", "Tests", "cluster", "ops"] {
             for file in SourceTree.files(folder) {
@@ -98,7 +98,7 @@ import Testing
         try git.run()
         let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
         git.waitUntilExit()
-        // A copy of the sources without their history has nothing that is tracked.
+        // Outside a git checkout there are no tracked files to check.
         guard git.terminationStatus == 0 else { return }
         for path in text.split(separator: "\n") {
             let parts = path.split(separator: "/")
