@@ -23,6 +23,19 @@ import Testing
         )
     }
 
+    @Test func `a witness needs none of the files for clients`() throws {
+        let file = """
+            [client]
+            listen-tls = "0.0.0.0"
+            tls-certificate = "/c.pem"
+            tls-key = "/k.pem"
+            users-file = "/users"
+            """
+        #expect(try resolve(file: file).settings.files.count == 3)
+        let witness = try resolve(file: file, flags: [flag("witness", "true")]).settings
+        #expect(witness.files.isEmpty && witness.reducedToWitness.tlsCertificate == nil)
+    }
+
     @Test func `a derived default is no reason to warn`() {
         #expect(UnusedSettings(by: .witness, origins: ["workers": .derived(from: "-m")]).warnings == [])
     }

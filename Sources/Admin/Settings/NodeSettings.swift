@@ -239,6 +239,7 @@ package struct NodeSettings: Hashable, Sendable {
         var settings = self
         settings.clientListen = []
         settings.tlsListen = []
+        (settings.tlsCertificate, settings.tlsKey, settings.tlsClientAuthority) = (nil, nil, nil)
         settings.unixSocket = nil
         settings.usersFile = nil
         settings.disk = DiskSettings()
@@ -263,7 +264,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// The files that must exist before the process starts, with the settings that name them.
     package var files: [(key: String, path: String)] {
         SettingsTable.all.compactMap { setting in
-            guard let path = setting.field.inputFile?(self) else { return nil }
+            guard setting.roles.contains(role), let path = setting.field.inputFile?(self) else { return nil }
             return (setting.key, path)
         }
     }

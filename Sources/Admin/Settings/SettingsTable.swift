@@ -208,6 +208,7 @@ package enum SettingsTable {
             "--read-timeout",
             .milliseconds(\.readTimeoutMilliseconds, in: 20...5000),
             group: .clients,
+            roles: [.node, .gateway],
             help: """
                 answer a read with a miss after it has waited this long for another node, 20ms to 5s; set it below \
                 the timeout of clients that give up during a failover
@@ -218,6 +219,7 @@ package enum SettingsTable {
             "--write-timeout",
             .milliseconds(\.writeTimeoutMilliseconds, in: 20...5000),
             group: .clients,
+            roles: [.node, .gateway],
             help: """
                 fail a write after it has waited this long for another node, 20ms to 5s; a delete that fails so is \
                 kept and retried; writes with noreply wait for 5s
@@ -445,7 +447,7 @@ package enum SettingsTable {
             "--reads",
             .choice(\.reads, "PLACE"),
             group: .cluster,
-            roles: [.node, .witness],
+            roles: [.node],
             help: """
                 where this node gets the items that its clients read: primary (always from the key's primary) or \
                 nearest (from a usable replica on this node or in its zone, otherwise from the primary)
