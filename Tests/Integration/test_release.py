@@ -79,6 +79,14 @@ class ReleaseScriptTest(unittest.TestCase):
             self.assertEqual(done.returncode, 2, arguments)
             self.assertIn(arguments.split()[-1], done.stderr)
 
+    def test_a_tag_refuses_the_build_of_the_tests(self) -> None:
+        program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / ".build/tests/release/henge"
+        program.parent.mkdir(parents=True)
+        program.touch(0o755)
+        done = run("ops/release", "--tag", "v0.0.1", "--program", program, cwd=TOP)
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("not fully optimized", done.stderr)
+
     @support.long
     def test_actionlint_accepts_the_workflow(self) -> None:
         actionlint = TOP / ".build/workflow/bin/actionlint"
