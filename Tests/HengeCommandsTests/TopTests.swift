@@ -86,7 +86,7 @@ import Testing
     @Test func `observed prefixes are shown with their sums, refill times and flags`() {
         var report = report(nodes: 3)
         var part = ObservationReport(prefix: "page:")
-        (part.staleSets, part.duplicateQueries, part.unrefilledMisses) = (1, 2, 3)
+        (part.staleSets, part.duplicateQueries, part.unrefilledMisses, part.droppedMisses) = (1, 2, 2, 1)
         (part.refillCounts, part.increments) = ([45, 5, 0], 10)
         report.overview.observations = [
             ObservationReport(prefix: "page:", sum: [part, part], bounds: [25_000, 50_000])

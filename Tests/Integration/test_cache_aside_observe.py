@@ -97,7 +97,9 @@ class ObserveTest(CacheAsideTest):
 
     @support.long
     def test_status_warns_of_the_prefixes_that_match_no_traffic_on_any_node(self) -> None:
-        cluster = start(self.cluster(2, start=False), prefixes=["menu", "typo:"], observe=["footer", "wrong:"])
+        # The keys of "menu:top" are protected and so not observed, which is no reason to warn.
+        observed = ["footer", "wrong:", "menu:top"]
+        cluster = start(self.cluster(2, start=False), prefixes=["menu", "typo:"], observe=observed)
         client, _ = self.clients(cluster)
 
         def warnings() -> list[str]:

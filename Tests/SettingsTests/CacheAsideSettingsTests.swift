@@ -63,6 +63,12 @@ import Testing
         }
     }
 
+    /// A reload logs only these warnings.
+    @Test func `a hold-off or an exception without prefixes gets a warning`() {
+        let settings = CacheAsideSettings(prefixes: [], holdOffMilliseconds: 2000, exceptions: ["lock:"])
+        #expect(PrefixAdvice.warnings(for: settings).count == 2)
+    }
+
     @Test func `ordinary prefixes get no warning`() {
         let settings = CacheAsideSettings(prefixes: ["*", ":1:a:", "views/", "online:", "100%", "caf%C3%A9%20"])
         #expect(PrefixAdvice.warnings(for: settings).isEmpty)

@@ -88,12 +88,6 @@ extension NodeSettings {
         if gatewayKeyFile != nil, gatewaysFile == nil, !isGateway {
             warnings.append("nodes list their gateways' keys in cluster.gateways-file, which is not set")
         }
-        if cacheAside.holdOffMilliseconds > 0, !cacheAside.isProtecting {
-            warnings.append("cache-aside.hold-off is set, but no keys are protected: set cache-aside.prefixes")
-        }
-        if !cacheAside.exceptions.isEmpty, !cacheAside.isOn {
-            warnings.append("cache-aside.except has no effect alone: set cache-aside.prefixes or cache-aside.observe")
-        }
         if disk.directory != nil, disk.itemBytesMin >= itemBytesMax {
             warnings.append("disk.min-item is not below store.max-item-size, so the disk tier stays empty: lower it")
         }

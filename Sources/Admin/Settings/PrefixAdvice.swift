@@ -1,18 +1,25 @@
 package import ClusterCore
 
-/// Recognizes cache-aside prefixes that are probably mistakes. They are not refused, because a key may begin with them.
+/// Recognizes cache-aside settings that are probably mistakes. No prefix is refused, because a key may begin with it.
 package enum PrefixAdvice {
     private static let switches = ["true", "false", "yes", "no", "on", "off", "1", "0", "all", "none"]
 
     package static func warnings(for settings: CacheAsideSettings) -> [String] {
         let lists = [("prefixes", settings.prefixes), ("except", settings.exceptions), ("observe", settings.observed)]
-        return lists.flatMap { name, prefixes in
+        var warnings = lists.flatMap { name, prefixes in
             prefixes.compactMap { prefix in
                 remedy(for: prefix).map {
                     "cache-aside.\(name) takes '\(prefix)' literally as the start of a key: \($0)"
                 }
             }
         }
+        if settings.holdOffMilliseconds > 0, !settings.isProtecting {
+            warnings.append("cache-aside.hold-off is set, but no keys are protected: set cache-aside.prefixes")
+        }
+        if !settings.exceptions.isEmpty, !settings.isOn {
+            warnings.append("cache-aside.except has no effect alone: set cache-aside.prefixes or cache-aside.observe")
+        }
+        return warnings
     }
 
     private static func remedy(for prefix: String) -> String? {

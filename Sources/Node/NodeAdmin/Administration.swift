@@ -369,6 +369,8 @@ package final class Administration: NodeAdministration {
     /// Warns of cache-aside prefixes that match no traffic, until it is cancelled.
     package func watchPrefixes(logger: Logger) async {
         await prefixWatch.run(logger: logger) {
+            await node.snapshot()?.cacheAside
+        } statistics: {
             let living = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
             let reports: [String: StatisticsReport] = await others.ask("/v1/figures", of: living, isPatient: true)
             let own = await statistics()

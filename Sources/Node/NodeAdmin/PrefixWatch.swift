@@ -34,12 +34,19 @@ final class PrefixWatch: Sendable {
 
     /// Checks until it is cancelled.
     ///
-    /// - Parameter statistics: those of all live members; nil if one is silent. A prefix with few keys has few primaries.
-    func run(logger: Logger, statistics: () async -> [StatisticsReport]?) async {
+    /// - Parameters:
+    ///   - settings: the cluster's present ones.
+    ///   - statistics: those of all live members; nil if one is silent. A prefix with few keys has few primaries.
+    func run(
+        logger: Logger,
+        settings: () async -> CacheAsideSettings?,
+        statistics: () async -> [StatisticsReport]?
+    ) async {
         var suspects: [String] = []
         while true {
             do { try await Task.sleep(for: Self.interval) } catch { return }
-            var unused = unusedHere
+            guard let settings = await settings() else { continue }
+            var unused = unusedHere.filter { !Self.isHidden($0, by: settings) }
             if !unused.isEmpty {
                 guard let reports = await statistics() else { continue }
                 unused = Self.unused(unused, in: reports)
@@ -65,6 +72,14 @@ final class PrefixWatch: Sendable {
             used.formUnion(Self.used(report.cacheAside ?? [], report.observations ?? []))
         }
         return reads < readsMin ? [] : prefixes.filter { !used.contains($0) }
+    }
+
+    /// Whether an observed prefix cannot match, because all its keys are protected or excepted.
+    private static func isHidden(_ prefix: String, by settings: CacheAsideSettings) -> Bool {
+        !settings.prefixes.contains(prefix)
+            && (settings.prefixes + settings.exceptions).contains {
+                $0 == CacheAsideSettings.allKeys || prefix.utf8.starts(with: $0.utf8)
+            }
     }
 
     /// Release 0.4 does not count matches, so its prefixes count as used.

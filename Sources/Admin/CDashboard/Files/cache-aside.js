@@ -23,7 +23,7 @@ const OBSERVED = [
   {title: 'refills', cell: counts => whole(counts.refills), kind: 'roomy'},
   {title: 'stale sets', cell: counts => whole(counts.staleSets)},
   {title: 'duplicate queries', cell: counts => whole(counts.duplicateQueries)},
-  {title: 'never refilled', cell: counts => whole(counts.unrefilledMisses), kind: 'roomy'},
+  {title: 'never refilled', cell: counts => whole(counts.unrefilledMisses + counts.droppedMisses), kind: 'roomy'},
   {title: 'refill p50', cell: counts => latency(counts.refillP50), kind: 'roomy'},
   {title: 'refill p99', cell: counts => latency(counts.refillP99), kind: 'roomy'},
 ];

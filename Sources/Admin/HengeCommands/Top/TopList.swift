@@ -165,7 +165,9 @@ struct TopList {
     }
 
     private static func row(_ seen: ObservationReport) -> Row {
-        let numbers = [seen.$refills, seen.$staleSets, seen.$duplicateQueries, seen.$unrefilledMisses]
+        // Under load, a node forgets open misses before the window ends.
+        let unrefilled = seen.$unrefilledMisses.map { $0 &+ seen.droppedMisses }
+        let numbers = [seen.$refills, seen.$staleSets, seen.$duplicateQueries, unrefilled]
         var cells = [seen.prefix, seen.flags.isEmpty ? "-" : seen.flags.joined(separator: ",")]
         cells += numbers.map { $0.map { Readable.count(Int(clamping: $0)) } ?? "-" }
         cells += [seen.refillP99, seen.refillP50].map { CompactText.latency(microseconds: $0.map { Double($0) }) }
