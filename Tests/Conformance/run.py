@@ -54,6 +54,8 @@ QUIET = 0.3
 # Conversations of a run that is not told how many, and what counts as a long run: one that should meet everything.
 GENERATED = 200
 LONG_RUN = 1000
+# Some replies occur about twice in a long run. While one is missing, the run continues up to this many conversations.
+LONGEST_RUN = 5000
 # Of drawn conversations, in all and unlike each other; then no more are played.
 FAILURES_MAX = 50
 KINDS_MAX = 15
@@ -342,7 +344,16 @@ def generate(comparison: Comparison, numbers: range, protocols: tuple[str, ...])
     started = time.monotonic()
     kinds: dict[str, str] = {}
     failures = 0
-    for failure in campaign.run(numbers):
+
+    def outcomes():
+        nonlocal numbers
+        yield from campaign.run(numbers)
+        while LONG_RUN <= len(numbers) < LONGEST_RUN and campaign.missing():
+            further = range(numbers.stop, numbers.stop + GENERATED)
+            numbers = range(numbers.start, further.stop)
+            yield from campaign.run(further)
+
+    for failure in outcomes():
         failures += failure is not None
         if failure and failure.kind in kinds:
             comparison.count("generated", f"conversation {failure.name}, much like {kinds[failure.kind]}")

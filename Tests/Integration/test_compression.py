@@ -64,7 +64,7 @@ class ConformanceTest(support.ClusterTest):
 
     @support.long
     def test_compressed_items_get_the_replies_of_memcached_in_all_cases(self) -> None:
-        self.conform("--generated", "3000")
+        self.conform("--generated", "1000")
 
 
 class FullCacheTest(HotRestarts):
