@@ -55,7 +55,7 @@ ESSENTIALS = {
     "HengeDiskTierThrottles": (r"(requests|entries)_total [1-9]", r"^n1 .*M/\d+M$", r"\d[KM] +report$"),
     "HengeDiskTierWears": (r'"demotion"} [1-9]', r"\d[KM] +report$", r"disk\.write-budget"),
     "HengeNodeSick": (r"^n3 +up quarantined", r"quarantined +n3 +it has", r"^impairment: n3 is quarantined"),
-    "HengeStandsStill": (r"paused for \d+ ms", r"^n1 .* up .*%", r"^after +at risk"),
+    "HengeStandsStill": (r"paused for \d+ ms", r"^n1 .* up sick .*%", r"^after +at risk"),
     "HengeCertificateExpires": (r"/etc/henge/cache\.pem", r"notAfter=", r"expiry_seconds \d{10}"),
 }
 
