@@ -176,7 +176,7 @@ def main() -> int:
     options = parser.parse_args()
     if not 1 <= options.jobs <= jobs.COUNT_MAX:
         parser.error(f"--jobs takes a number from 1 to {jobs.COUNT_MAX}")
-    support.henge = options.henge
+    support.henge = options.henge and str(pathlib.Path(options.henge).absolute())
     support.against_memcached = options.memcached
     support.library = options.library
     support.seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
