@@ -17,7 +17,10 @@ struct DoubleCheckDetector {
     private var roundsLeft = DoubleCheckDetector.initialRounds
 
     mutating func noteMiss(_ hash: UInt64, bound: UInt64) {
-        guard hash != self.hash else { return isRepeated = true }
+        guard hash != self.hash else {
+            isRepeated = true
+            return
+        }
         // The refill of the interrupted round may still come, from another thread.
         if isRepeated { roundsLeft = Self.laterRounds }
         (self.hash, firstBound, isRepeated) = (hash, bound, false)
