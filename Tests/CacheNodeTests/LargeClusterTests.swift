@@ -6,7 +6,12 @@ import Testing
 
 @Suite struct LargeClusterTests {
     /// Assigns slices round-robin. The node with the number `100 + n` is the next generation of node `n`.
-    private func topology(_ version: UInt64, _ numbers: [UInt32], moved: [Int] = []) -> Topology {
+    private func topology(
+        _ version: UInt64,
+        _ numbers: [UInt32],
+        moved: [Int] = [],
+        lacksQuorum: Bool = false
+    ) -> Topology {
         let peers = numbers.map {
             Topology.Peer(
                 number: PeerNumber($0),
@@ -28,7 +33,8 @@ import Testing
             changedSlices: moved,
             ownerCount: 1,
             desired: desired,
-            clusterVersion: .third
+            clusterVersion: .third,
+            lacksQuorum: lacksQuorum
         )
     }
 
@@ -46,6 +52,33 @@ import Testing
         let (gateway, large) = (delays(members: 3, isGateway: true), delays(members: 60, isGateway: false))
         #expect(Set(gateway).count > 5 && gateway.allSatisfy { (25..<75).contains($0) })
         #expect(large[0] < 150 && large[5...].allSatisfy { (500..<1500).contains($0) })
+    }
+
+    /// For each reachable primary, how many probes it gets in 10 s without a quorum. It refuses them all.
+    private func probes(members: UInt32, reachable: UInt32) throws -> [Int] {
+        let worker = TestWorker(hasStore: false)
+        worker.plane.adopt(topology(5, Array(1...members), lacksQuorum: true), &worker.turn)
+        for peer in 2...reachable + 1 { worker.connect(peer) }
+        var counts: [PeerNumber: Int] = [:]
+        for _ in 0..<1000 {
+            worker.pass(10)
+            for probe in try worker.takeForwarded(epoch: 0) {
+                counts[probe.peer, default: 0] += 1
+                worker.respond(probe, .notPrimary)
+            }
+        }
+        #expect(counts.count == reachable)
+        return Array(counts.values)
+    }
+
+    @Test(arguments: [20, 50] as [UInt32])
+    func `without a quorum, a worker spreads 50 probes a second over the primaries`(primaries: UInt32) throws {
+        let counts = try probes(members: primaries + 1, reachable: primaries)
+        #expect(counts.reduce(0, +) <= 500 && counts.allSatisfy { $0 >= 9 }, "\(counts)")
+    }
+
+    @Test func `a few suspects are probed often, even in a large cluster`() throws {
+        #expect(try probes(members: 60, reachable: 2).allSatisfy { $0 >= 60 })
     }
 
     @Test func `a worker derives only the routes that have changed, unless it has missed a topology`() {

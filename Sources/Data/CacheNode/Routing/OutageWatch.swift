@@ -14,8 +14,9 @@ struct OutageWatch {
         /// How long it has been suspect, excluding pauses of this process.
         var milliseconds: UInt64 = 0
         var hasFailed = false
-        /// When the next probe is due. A response brings it forward.
+        /// When the next probe is due. A response brings it forward to `answeredProbeAt`.
         var probeAt = Instant(nanoseconds: 0)
+        var answeredProbeAt = Instant(nanoseconds: 0)
     }
 
     /// No request has this id.
@@ -27,6 +28,8 @@ struct OutageWatch {
     private static let probeMillisecondsPerMember: UInt64 = 5
     /// After this time an unanswered probe is repeated.
     private static let probeTimeoutMilliseconds: UInt64 = 1000
+    /// See `probeSpacingMilliseconds`.
+    private static let spacingMillisecondsPerSuspect: UInt64 = 20
 
     private let isEnabled: Bool
     private var suspects: [Suspect] = []
@@ -83,7 +86,7 @@ struct OutageWatch {
         if isServed {
             suspects.remove(at: index)
         } else if response.id == Self.probeID {
-            suspects[index].probeAt = Instant(nanoseconds: 0)
+            suspects[index].probeAt = suspects[index].answeredProbeAt
         }
     }
 
@@ -92,6 +95,7 @@ struct OutageWatch {
         let elapsed = min(now.milliseconds(since: exchange(&checkedAt, with: now)), 2 * Self.checkMilliseconds)
         if turn.mayServe { suspects.removeAll { $0.peer == own } }
         nextDeadline = .distantFuture
+        let spacing = probeSpacingMilliseconds(routes)
         for index in suspects.indices {
             suspects[index].milliseconds += elapsed
             suspects[index].hasFailed = suspects[index].milliseconds >= topology.failoverMillisecondsMax
@@ -99,6 +103,7 @@ struct OutageWatch {
             let isConnected = routes.isConnected(to: suspect.peer)
             if isConnected, suspect.milliseconds >= Self.graceMilliseconds, suspect.probeAt <= now {
                 suspects[index].probeAt = now.advanced(byMilliseconds: Self.probeTimeoutMilliseconds)
+                suspects[index].answeredProbeAt = now.advanced(byMilliseconds: spacing)
                 // Probes must not pile up on the link to a silent node.
                 if !suspect.hasFailed || turn.backlog.bytes(for: suspect.peer) == 0 {
                     probe(suspect.peer, routes, &turn)
@@ -111,6 +116,14 @@ struct OutageWatch {
                 ? Self.probeMillisecondsPerMember * UInt64(topology.peers.count) : Self.checkMilliseconds
             nextDeadline = min(nextDeadline, now.advanced(byMilliseconds: pause))
         }
+    }
+
+    /// The least time between two probes of one primary. Without a quorum every worker suspects every primary, and in an
+    /// overloaded cluster their probes would keep the leases from returning.
+    private func probeSpacingMilliseconds(_ routes: borrowing RouteTable) -> UInt64 {
+        let count = suspects.count { routes.isConnected(to: $0.peer) }
+        guard count > ClusterPace.smallMembersMax else { return 0 }
+        return min(Self.spacingMillisecondsPerSuspect * UInt64(count), Self.probeTimeoutMilliseconds)
     }
 
     /// Inspects a key in one of the node's slices, each time in another.
