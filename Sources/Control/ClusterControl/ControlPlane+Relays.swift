@@ -39,6 +39,7 @@ extension ControlPlane {
     }
 
     private var relayReports: [(name: String, report: RelayReport)] {
+        guard !peers.relaying.isEmpty || peers.contains(where: { !$0.report.relaying.isEmpty }) else { return [] }
         var reports: [(name: String, report: RelayReport)] = []
         for (index, record) in presentMembers where record.isLiving {
             reports.append((record.name, index == PeerTable.ownIndex ? peers.relaying : peers[index].report.relaying))

@@ -9,7 +9,7 @@ package struct RelayReport: Hashable, Sendable {
 
     package init() {}
 
-    var isEmpty: Bool { relays.isEmpty && gatewayCount == 0 }
+    package var isEmpty: Bool { relays.isEmpty && gatewayCount == 0 }
 
     func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(gatewayCount)
