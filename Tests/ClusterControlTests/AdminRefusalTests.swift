@@ -7,7 +7,7 @@ import Testing
 @Suite struct AdminRefusalTests {
     private static let texts: [(AdminRefusal, String)] = [
         (.memberDown(name: "n3"), "n3 is down: restart it, or remove it with 'henge forget'"),
-        (.noAnswer(name: "n3"), "n3 did not answer"),
+        (.noAnswer(name: "n3"), "n3 did not answer, but may have acted: check 'henge status'"),
         (.forgetSelf(name: "n1"), "n1 received this request and is running: drain it to remove it"),
         (.forgetLiving(name: "n3", .alive), "n3 is alive: drain it, or stop its process and wait until it is down"),
         (

@@ -81,7 +81,7 @@ extension AdminRefusal: CustomStringConvertible, CustomDebugStringConvertible {
         case .nodeStopped: "the node has stopped"
         case .memberDown(let name): "\(name) is down: restart it, or remove it with 'henge forget'"
         case .memberUnreachable(let name): "\(name) is unreachable from this node"
-        case .noAnswer(let name): "\(name) did not answer"
+        case .noAnswer(let name): "\(name) did not answer, but may have acted: check 'henge status'"
         case .reported(let text): text
         case .drainWhileStopping: "the node is shutting down and cannot be drained"
         case .drainWhileNotUp(let lifecycle): "the node is \(lifecycle) and cannot be drained"
