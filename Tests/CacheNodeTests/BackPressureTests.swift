@@ -97,6 +97,23 @@ import Testing
         #expect(response.value.count + Int(response.head.number) == 40_000)
     }
 
+    @Test(arguments: [(2, 1, ReplyStatus.hit), (3, 1, .deferred), (3, 40_000, .hit)])
+    func `while several links are stalled, an idle one gets a large value only within the allowance`(
+        stalled: UInt32,
+        allowance: UInt64,
+        status: ReplyStatus
+    ) throws {
+        #expect(TestClient(worker).ask(set("near")) == "STORED\r\n")
+        for link in 0..<stalled { worker.turn.backlog.add(20_000, for: PeerNumber(10 + link)) }
+        Array("near".utf8).withUnsafeBytes { key in
+            var frame = RequestFrame(id: 1, epoch: 1, verb: .get, key: key)
+            frame.allowanceBytes = allowance
+            worker.receive(frame)
+        }
+        let response = try ResponseFrame(try #require(try Frame.next(in: worker.turn.bytes.bytes)).body)
+        #expect(response.head.status == status)
+    }
+
     @Test func `a write waits for its client's earlier read of the key`() throws {
         let client = TestClient(worker)
         client.send("get far\r\ndelete far\r\n")

@@ -307,11 +307,12 @@ struct PeerRequestServer {
             send(.later, as: frame.id, link, &turn)
             return true
         }
+        let isCongested = turn.isCongested(peer, limit: backlogBytesMax)
         // A read that has waited for its record was charged for the value, which is not read twice.
         guard frame.returnsValue, frame.allowanceBytes > 0, turn.diskRecord?.item.hash != hash,
-            turn.isCongested(peer, limit: backlogBytesMax),
+            isCongested || turn.backlog.isSpreading(limit: 2 * backlogBytesMax),
             let bytes = shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now),
-            bytes > frame.allowanceBytes
+            bytes > frame.allowanceBytes, isCongested || bytes > buffers.smallBytes
         else { return false }
         send(ReplyHead(.deferred, number: UInt64(bytes)), as: frame.id, link, &turn)
         return true
