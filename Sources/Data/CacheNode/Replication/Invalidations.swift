@@ -27,7 +27,7 @@ struct Invalidations: ~Copyable {
         fileprivate func applied(to hash: UInt64) -> UInt64 { KeyHash.mix(hash &+ rawValue) }
     }
 
-    private struct SliceRecord {
+    struct SliceRecord {
         /// Another node may have served the slice until then.
         var unknownUntil: UInt64 = 0
         var flushedAt: UInt64 = 0

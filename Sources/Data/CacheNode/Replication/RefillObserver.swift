@@ -6,7 +6,7 @@ import PeerProtocol
 /// The primary sees all misses and writes of a key, each with its client's connection. The observer is told of a request
 /// after it was decided and returns nothing, so it cannot change a reply.
 struct RefillObserver: ~Copyable {
-    private struct Flush {
+    struct Flush {
         /// It came after the misses with lower numbers.
         var end = 0
         /// Nil for all tenants.

@@ -4,6 +4,8 @@ import CacheStore
 ///
 /// A `SliceState` spans several cache lines. Values that every request reads, or that are scanned for all slices, are
 /// stored densely in columns instead.
+///
+/// `Value` must not be a private type, or Swift 6.3 can crash in a debug build.
 struct SliceColumn<Value>: ~Copyable {
     private let values: UnsafeMutablePointer<Value>
     let count: Int
