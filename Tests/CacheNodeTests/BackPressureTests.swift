@@ -26,6 +26,16 @@ import Testing
     private func hit(_ key: String) -> String { "VALUE \(key) 0 \(value.utf8.count)\r\n\(value)\r\n" }
     private func set(_ key: String) -> String { "set \(key) 0 0 \(value.utf8.count)\r\n\(value)\r\n" }
 
+    /// The response to node 2's get of `near`.
+    private func forwardedGet(allowance: UInt64) throws -> ResponseFrame {
+        Array("near".utf8).withUnsafeBytes { key in
+            var frame = RequestFrame(id: 1, epoch: 1, verb: .get, key: key)
+            frame.allowanceBytes = allowance
+            worker.receive(frame)
+        }
+        return try ResponseFrame(try #require(try Frame.next(in: worker.turn.bytes.bytes)).body)
+    }
+
     /// Answers all forwarded requests with the value, until the worker has nothing more to do.
     private func serve(_ clients: [TestClient], afterEach check: () -> Void = {}) throws {
         for _ in 0..<1000 {
@@ -87,12 +97,7 @@ import Testing
     ) throws {
         #expect(TestClient(worker).ask(set("near")) == "STORED\r\n")
         worker.turn.backlog.add(backlog, for: PeerNumber(2))
-        Array("near".utf8).withUnsafeBytes { key in
-            var frame = RequestFrame(id: 1, epoch: 1, verb: .get, key: key)
-            frame.allowanceBytes = allowance
-            worker.receive(frame)
-        }
-        let response = try ResponseFrame(try #require(try Frame.next(in: worker.turn.bytes.bytes)).body)
+        let response = try forwardedGet(allowance: allowance)
         #expect(response.head.status == status)
         #expect(response.value.count + Int(response.head.number) == 40_000)
     }
@@ -105,12 +110,7 @@ import Testing
     ) throws {
         #expect(TestClient(worker).ask(set("near")) == "STORED\r\n")
         for link in 0..<stalled { worker.turn.backlog.add(20_000, for: PeerNumber(10 + link)) }
-        Array("near".utf8).withUnsafeBytes { key in
-            var frame = RequestFrame(id: 1, epoch: 1, verb: .get, key: key)
-            frame.allowanceBytes = allowance
-            worker.receive(frame)
-        }
-        let response = try ResponseFrame(try #require(try Frame.next(in: worker.turn.bytes.bytes)).body)
+        let response = try forwardedGet(allowance: allowance)
         #expect(response.head.status == status)
     }
 
