@@ -13,19 +13,19 @@ import support
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
 METRIC_SOURCES = (
-    "Sources/Node/NodeAdmin/Metrics.swift",
-    "Sources/Node/NodeAdmin/Metrics+CacheAside.swift",
-    "Sources/Node/NodeAdmin/Metrics+Clients.swift",
-    "Sources/Node/NodeAdmin/Metrics+Compression.swift",
-    "Sources/Node/NodeAdmin/Metrics+Disk.swift",
-    "Sources/Node/NodeAdmin/Metrics+Gateways.swift",
-    "Sources/Node/NodeAdmin/Metrics+Buffers.swift",
-    "Sources/Node/NodeAdmin/Metrics+Exporter.swift",
-    "Sources/Node/NodeAdmin/Metrics+Observation.swift",
-    "Sources/Node/NodeAdmin/Metrics+Outages.swift",
-    "Sources/Node/NodeAdmin/Metrics+Prediction.swift",
-    "Sources/Node/NodeAdmin/Metrics+Relays.swift",
-    "Sources/Node/NodeAdmin/Metrics+Resync.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+CacheAside.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Clients.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Compression.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Disk.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Gateways.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Buffers.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Exporter.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Observation.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Outages.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Prediction.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Relays.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Resync.swift",
     "Sources/Admin/AdminServer/AdminGate.swift",
 )
 
