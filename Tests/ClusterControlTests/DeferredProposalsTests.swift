@@ -23,7 +23,7 @@ import Testing
         var deferred = DeferredProposals()
         deferred.add(proposal, of: 7, now: .at(1000))
         #expect(deferred.takeDue(now: .at(1001)).isEmpty)
-        deferred.hasten(now: .at(1001))
+        deferred.bringForward(now: .at(1001))
         #expect(deferred.takeDue(now: .at(1001)).map(\.slice) == [7])
     }
 }

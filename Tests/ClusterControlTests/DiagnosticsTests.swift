@@ -25,15 +25,15 @@ import Testing
         let texts = [
             "client.disable-flush-all=false client.listings=\"cluster\"", "gossip=udp store.save-on-stop=false",
         ]
-        let digests = CommonSettings(compared: "gossip=udp", all: all, further: further).digests
+        let digests = CommonSettings(commonSettings: "gossip=udp", all: all, further: further).digests
         #expect(Array(digests.suffix(2)) == texts.map { CommonSettings.digest(of: $0) })
     }
 
     @Test func `each file and setting changes the digest of its group, and adopted settings change none`() {
-        let base = CommonSettings(compared: "version=1 replicas=1 gossip=udp", all: "name = a", further: further)
+        let base = CommonSettings(commonSettings: "version=1 replicas=1 gossip=udp", all: "name = a", further: further)
             .digests
-        func changed(_ compared: String, _ all: String = "name = b") -> [CommonSettings.Group] {
-            let digests = CommonSettings(compared: compared, all: all, further: further).digests
+        func changed(_ commonSettings: String, _ all: String = "name = b") -> [CommonSettings.Group] {
+            let digests = CommonSettings(commonSettings: commonSettings, all: all, further: further).digests
             return CommonSettings.Group.allCases.filter { digests[$0.rawValue] != base[$0.rawValue] }
         }
         #expect(base.count == NodeDiagnostics.digestCount)

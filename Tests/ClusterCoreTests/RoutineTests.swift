@@ -13,12 +13,12 @@ import Testing
         #expect(routine.mayRun(at: begin.advanced(byMilliseconds: 45)))
     }
 
-    @Test func `what is hastened comes no later than before`() {
+    @Test func `bringing a routine forward never delays it`() {
         var routine = Routine(due: begin.advanced(byMilliseconds: 60))
-        routine.hasten(to: begin.advanced(byMilliseconds: 10))
+        routine.bringForward(to: begin.advanced(byMilliseconds: 10))
         #expect(routine.due == begin.advanced(byMilliseconds: 10))
         #expect(!routine.mayRun(at: begin.advanced(byMilliseconds: 9)))
-        routine.hasten(to: begin.advanced(byMilliseconds: 20))
+        routine.bringForward(to: begin.advanced(byMilliseconds: 20))
         #expect(routine.due == begin.advanced(byMilliseconds: 10))
     }
 }

@@ -7,8 +7,8 @@ import Testing
 @Suite struct DoctorTests {
     private func member(
         _ name: String,
-        udpOut: DoctorReport.Way = .passes,
-        tcpBack: DoctorReport.Way = .passes,
+        udpOut: DoctorReport.Reachability = .passes,
+        tcpBack: DoctorReport.Reachability = .passes,
         clock: Int? = 3,
         settings: Bool? = true
     ) -> DoctorReport.Member {

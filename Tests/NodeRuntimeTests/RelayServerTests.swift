@@ -67,7 +67,7 @@ import Testing
     @Test(arguments: [false, true], [false, true])
     func `only the node that a probe names echoes it`(isEncrypted: Bool, isNamed: Bool) throws {
         let peer = try TestPeer(on: EventLoop(), keyRing: isEncrypted ? randomKeyRing() : nil)
-        let prober = Prober(loop: peer.node.loop, shared: peer.node.shared)
+        let prober = PathProber(loop: peer.node.loop, shared: peer.node.shared)
         let id = isNamed ? peer.node.shared.configuration.own.id : Self.targetID
         prober.start(PathProbe(target: member(id, at: peer.endpoint), relay: nil, milliseconds: 60_000))
         try peer.node.run { prober.nextDeadline.nanoseconds == 0 }

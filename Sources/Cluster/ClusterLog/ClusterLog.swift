@@ -496,13 +496,13 @@ package struct ClusterLog: ~Copyable, Sendable {
         // In a large cluster, connections keep coming after the voters have answered.
         if pace.isLarge, isLed { return }
         // Time for the other side to connect too, and then for its reply to name the leader.
-        ping.hasten(to: now.advanced(byMilliseconds: 2))
-        look.hasten(to: now.advanced(byMilliseconds: 5))
+        ping.bringForward(to: now.advanced(byMilliseconds: 2))
+        look.bringForward(to: now.advanced(byMilliseconds: 5))
         nextOwnProposal = now
     }
 
     /// Makes the next lease ping due at once, to find out whether the voters still answer.
-    package mutating func renewLease() { ping.hasten(to: Instant(nanoseconds: 0)) }
+    package mutating func renewLease() { ping.bringForward(to: Instant(nanoseconds: 0)) }
 
     /// The same for a caller that may ask in every tick. Slow voters make all members ask, so a large cluster allows one extra
     /// ping for each regular one, and none while the voters have not answered the last.
@@ -518,7 +518,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Asks whether this node has applied every entry that is committed by now. Without a quorum there is no answer.
     package mutating func confirm(_ request: ReadConfirmation) {
         readIndex.add(request)
-        if let due = readIndex.nextPing { ping.hasten(to: due) }
+        if let due = readIndex.nextPing { ping.bringForward(to: due) }
     }
 
     /// Drops the lease and the pings in flight, since more time may have passed than the clock shows.
@@ -692,7 +692,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if !readIndex.isEmpty {
             let confirmed = readIndex.takeConfirmed(appliedIndex: appliedIndex, voters: appliedVoters)
             if !confirmed.isEmpty { effects.append(.confirmed(confirmed)) }
-            if let due = readIndex.nextPing { ping.hasten(to: due) }
+            if let due = readIndex.nextPing { ping.bringForward(to: due) }
         }
         if appliedIndex == 0 || (arrival?.emptied != nil && !table.branches.hasReturned(nodeGeneration)) { return }
         arrival = nil
@@ -763,7 +763,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if let until = lease.validUntil(appliedVoters) {
             // The voters count this node as silent until it pings with a valid lease.
             if hasLeaseExpired(now), until > now, configuration.clusterRules.discountsVoterPauses {
-                ping.hasten(to: now.advanced(byMilliseconds: 1))
+                ping.bringForward(to: now.advanced(byMilliseconds: 1))
             }
             leaseGiven = max(leaseGiven, until)
             quorumUntil = max(quorumUntil, until)
@@ -834,7 +834,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     mutating func retryOwnGeneration(_ now: Instant) {
         guard predecessor != nil, table.slot(of: nodeGeneration) == nil else { return }
         nextOwnProposal = now
-        look.hasten(to: now)
+        look.bringForward(to: now)
     }
 
     /// Proposes this node's generation if the log does not have it yet.

@@ -361,11 +361,11 @@ extension Membership {
         guard stage == .joined else { return }
         let least = Suspicion.leastMilliseconds(members: table.memberCount + 1, configuration: configuration)
         oldInbox = (min(ageNanoseconds, least * 1_000_000), now)
-        doubtOwnSpeed(now)
+        noteLocalDelay(now)
     }
 
     /// Worsens local health at most once per probe interval, since one pause delays many datagrams and timers.
-    private mutating func doubtOwnSpeed(_ now: Instant) {
+    private mutating func noteLocalDelay(_ now: Instant) {
         guard slownessCountsFrom <= now else { return }
         slownessCountsFrom = now.advanced(byMilliseconds: configuration.probeIntervalMilliseconds)
         worsenHealth(by: 1)
@@ -375,7 +375,7 @@ extension Membership {
     mutating func recoverFromStall(milliseconds: UInt64, now: Instant, effects: inout [MembershipEffect]) {
         statistics.stalls &+= 1
         effects.append(.event(.stalled(milliseconds: milliseconds)))
-        doubtOwnSpeed(now)
+        noteLocalDelay(now)
         probes.removeAll()
         relays.removeAll()
         for index in table.pending {

@@ -18,10 +18,11 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var compression = CompressionMode.off
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for doctor checks to compare; at
     /// most 255 bytes.
-    package var compared = ""
+    package var commonSettings = ""
     /// All settings, as lines `key = value`, for other nodes to show.
     package var all = ""
-    /// Those of them that must be equal too. `compared` lacks them, because earlier releases compare that text as a whole.
+    /// Further settings that must be equal. `commonSettings` lacks them, because earlier releases compare that text as a
+    /// whole.
     package var furtherCompared: [ComparedSetting] = []
     /// For how long all members must support a new cluster version before the leader raises it.
     package var finalizeDelayMilliseconds: UInt64 = 24 * 3600 * 1000

@@ -49,7 +49,7 @@ extension ControlPlane {
         _ call: inout ControlCall
     ) {
         guard let index = peers.index(ofOther: peer) else { return }
-        hasten(call.now.instant, concernsMembers: false)
+        tickSoon(call.now.instant, concernsMembers: false)
         let wasReachable = peers.isReachable(index)
         let isDirect = !peers.isRelayed(index) || !configuration.rules.ignoresClosedRelays
         switch lane {
@@ -115,7 +115,7 @@ extension ControlPlane {
         case .stopping:
             peers.noteStopping(index)
             publisher.invalidate()
-            hasten(call.now.instant)
+            tickSoon(call.now.instant)
             tellShards(of: index, &call)
         case .order(let id, let order, let by):
             let outcome = carryOut(order, by: by, &call)

@@ -23,7 +23,7 @@ extension ControlPlane {
         case .silent(let peer): suspect(peer, now: now)
         case .late(let peer):
             suspect(peer, now: now)
-            localLog.deferred.hasten(now: now)
+            localLog.deferred.bringForward(now: now)
             if peers.noteLate(peer, now: now) { call.effects.append(.log(.late(name: peers[peer].name))) }
         case .wantsLease: localLog.log.renewLeaseIfAffordable(now: now)
         case .wantsReadRound(let round):

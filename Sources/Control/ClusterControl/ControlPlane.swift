@@ -281,9 +281,9 @@ package struct ControlPlane: ~Copyable {
     private static let quietAfterMilliseconds: UInt64 = 5000
 
     /// Brings the next tick forward, to follow up on an event.
-    mutating func hasten(_ now: Instant, concernsMembers: Bool = true) {
+    mutating func tickSoon(_ now: Instant, concernsMembers: Bool = true) {
         if concernsMembers { areMembersSettled = false }
-        ticking.hasten(to: now.advanced(byMilliseconds: tickMilliseconds))
+        ticking.bringForward(to: now.advanced(byMilliseconds: tickMilliseconds))
     }
 
     private mutating func tick(_ call: inout ControlCall) {

@@ -318,10 +318,10 @@ package final class Administration: NodeAdministration {
                     name: member.record.name,
                     cluster: member.record.cluster.description,
                     liveness: MemberStatus.liveness(of: member.record),
-                    udpOut: DoctorReport.Way(doctorCheck.udpOut(member)),
-                    udpBack: DoctorReport.Way(doctorCheck.udpBack(member)),
-                    tcpOut: DoctorReport.Way(member.tcpOut),
-                    tcpBack: DoctorReport.Way(member.tcpBack),
+                    udpOut: DoctorReport.Reachability(doctorCheck.udpOut(member)),
+                    udpBack: DoctorReport.Reachability(doctorCheck.udpBack(member)),
+                    tcpOut: DoctorReport.Reachability(member.tcpOut),
+                    tcpBack: DoctorReport.Reachability(member.tcpBack),
                     clock: member.clockMilliseconds.map { Int($0) },
                     settings: doctorCheck.hasEqualSettings(member)
                 )

@@ -6,8 +6,8 @@ import PeerProtocol
 
 // Converts the control plane's state to admin API reports.
 
-extension DoctorReport.Way {
-    init(_ way: CheckedWay) {
+extension DoctorReport.Reachability {
+    init(_ way: CheckedReachability) {
         self =
             switch way {
             case .passes: .passes

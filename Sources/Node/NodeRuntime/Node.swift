@@ -342,7 +342,7 @@ package final class Node: Restartable {
     package func serve(_ descriptor: Int32, administrating tenant: String?) {
         shared.connections.add(1, ordering: .relaxed)
         shared.workers[0].connections.add(1, ordering: .relaxed)
-        shared.workers[0].post(.client(ArrivingClient(descriptor: descriptor, way: .administrator(tenant: tenant))))
+        shared.workers[0].post(.client(ArrivingClient(descriptor: descriptor, origin: .administrator(tenant: tenant))))
     }
 
     /// Applies reloaded settings.

@@ -482,7 +482,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
         let connection = ClientConnection(client, itemBytesMax: shared.configuration.itemBytesMax, worker: self)
         do throws(SystemError) {
-            switch client.way {
+            switch client.origin {
             case .open, .secured:
                 try Socket.setNoDelay(client.descriptor)
                 try Socket.setKeepAlive(client.descriptor)
@@ -504,7 +504,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             connections.append(connection)
             port.open.add(client.descriptor, connection.activity)
             if sweepAt == .distantFuture { sweepAt = loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds) }
-            if case .kept(let kept) = client.way { resume(connection, hadUsers: kept.session.hasUsers) }
+            if case .kept(let kept) = client.origin { resume(connection, hadUsers: kept.session.hasUsers) }
         } catch {
             plane.pointee.close(connection.session)
             Socket.close(client.descriptor)
@@ -515,7 +515,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Tells the data plane how long a client may have waited before this worker got its connection.
     private func dateInput(of client: ArrivingClient, _ session: ClientSession) {
         let now = loop.now.instant
-        switch client.way {
+        switch client.origin {
         case .kept: plane.pointee.noteStall(of: session, now: now)
         case .local, .administrator: plane.pointee.noteConnected(session, at: nil, now: now)
         case .open, .secured:

@@ -21,7 +21,7 @@ package final class RunningSettings: Sendable {
         /// The effective settings, as the node adjusted them at its start.
         var settings: NodeSettings
         /// See `ChangeableSettings`.
-        var compared: String
+        var commonSettings: String
     }
 
     /// The result of a reload.
@@ -41,13 +41,13 @@ package final class RunningSettings: Sendable {
     package init(
         _ resolved: ResolvedSettings,
         as settings: NodeSettings,
-        compared: String,
+        commonSettings: String,
         gate: AdminGate,
         writer: LogWriter,
         notifier: ServiceNotifier,
         logger: Logger
     ) {
-        state = Mutex(State(resolved: resolved, settings: settings, compared: compared))
+        state = Mutex(State(resolved: resolved, settings: settings, commonSettings: commonSettings))
         self.gate = gate
         self.writer = writer
         self.notifier = notifier
@@ -67,7 +67,7 @@ package final class RunningSettings: Sendable {
 
     /// A hash of the settings that should be equal on all nodes. It omits the version, which differs in an upgrade.
     package var comparedHash: UInt64 {
-        let words = state.withLock { $0.compared }.split(separator: " ").filter { !$0.hasPrefix("version=") }
+        let words = state.withLock { $0.commonSettings }.split(separator: " ").filter { !$0.hasPrefix("version=") }
         return KeyHash.hash(Array(words.joined(separator: " ").utf8))
     }
 
@@ -112,7 +112,7 @@ package final class RunningSettings: Sendable {
         writer.level = next.settings.logLevel.level
         for warning in PrefixAdvice.warnings(for: next.settings.cacheAside) { logger.warning("\(warning)") }
         let live = Self.live(next.settings, next.resolved, access)
-        next.compared = live.control.compared
+        next.commonSettings = live.control.commonSettings
         state.withLock { $0 = next }
         let report = ReloadReport(
             node: next.settings.name,
@@ -153,7 +153,7 @@ package final class RunningSettings: Sendable {
         live.control.cacheAside = settings.cacheAside
         live.control.quarantines = settings.quarantines
         // Earlier releases compare this text as a whole, so its words cannot change.
-        var compared = [
+        var commonSettings = [
             "version=\(Release.version)", "replicas=\(settings.replicas)", "partition=\(settings.partition.rawValue)",
             "gossip=\(settings.gossip.rawValue)", "fill-delay=\(settings.rereplicationDelaySeconds)s",
             // As it was given: a witness needs less.
@@ -161,19 +161,19 @@ package final class RunningSettings: Sendable {
         ]
         // Earlier releases always use the default, so the text still equals theirs when the values do.
         if settings.fenceDelayMilliseconds != ClusterSettings.defaultFenceDelayMilliseconds {
-            compared.append("fence-delay=\(settings.fenceDelayMilliseconds)ms")
+            commonSettings.append("fence-delay=\(settings.fenceDelayMilliseconds)ms")
         }
-        if settings.casBits == .short { compared.append("cas-bits=32") }
-        if let users = access.users { compared.append("users-file=\(String(users.digest, radix: 16))") }
-        if let tokens = access.tokens { compared.append("tokens-file=\(String(tokens.fileDigest, radix: 16))") }
+        if settings.casBits == .short { commonSettings.append("cas-bits=32") }
+        if let users = access.users { commonSettings.append("users-file=\(String(users.digest, radix: 16))") }
+        if let tokens = access.tokens { commonSettings.append("tokens-file=\(String(tokens.fileDigest, radix: 16))") }
         if let keys = access.gatewayKeys?.keys {
             // Uses the keys' ids, which reveal nothing secret.
             let lines = keys.map {
                 "\(ClusterKey(material: $0.material)?.description ?? "") \($0.tenantsText) \($0.rights)"
             }
-            compared.append("gateways-file=\(hexadecimal(KeyHash.hash(Array(lines.sorted().joined().utf8))))")
+            commonSettings.append("gateways-file=\(hexadecimal(KeyHash.hash(Array(lines.sorted().joined().utf8))))")
         }
-        live.control.compared = compared.joined(separator: " ")
+        live.control.commonSettings = commonSettings.joined(separator: " ")
         live.control.all = resolved.values(in: settings).map { "\($0.key) = \($0.value)" }.joined(separator: "\n")
         live.control.furtherCompared = SettingsTable.all.filter { $0.scope == .compared }.map {
             ComparedSetting(

@@ -42,7 +42,7 @@ enum GatewayServer {
         let running = RunningSettings(
             resolved,
             as: settings,
-            compared: live.control.compared,
+            commonSettings: live.control.commonSettings,
             gate: gate,
             writer: writer,
             notifier: notifier,

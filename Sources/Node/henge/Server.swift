@@ -94,7 +94,7 @@ enum Server {
         let running = RunningSettings(
             resolved,
             as: settings,
-            compared: configuration.live.control.compared,
+            commonSettings: configuration.live.control.commonSettings,
             gate: gate,
             writer: writer,
             notifier: notifier,

@@ -94,8 +94,8 @@ extension GossipCampaign {
         return true
     }
 
-    mutating func perform(_ sequel: Sequel) {
-        switch sequel {
+    mutating func perform(_ followUp: FollowUp) {
+        switch followUp {
         case .crash(let index): crash(index)
         case .start(let index): _ = start(index)
         case .endLinkFault(let number):

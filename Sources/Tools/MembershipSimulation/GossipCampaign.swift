@@ -86,8 +86,8 @@ package struct GossipCampaign {
     /// How many nodes may join beside those that are there from the start.
     package static let joinersMax = 10
 
-    /// What comes after a fault.
-    enum Sequel {
+    /// A step that a fault schedules for later.
+    enum FollowUp {
         case crash(Int)
         case start(Int)
         case endLinkFault(Int)
@@ -114,7 +114,7 @@ package struct GossipCampaign {
     let plan: GossipPlan
     var simulator: GossipSimulator
     var outcome = Outcome()
-    private var sequels = EventQueue<Instant, Sequel>()
+    private var followUps = EventQueue<Instant, FollowUp>()
 
     /// For each node and member, by number: the highest record that the node has shown since it started.
     var known: [[MemberRecord?]]
@@ -217,7 +217,7 @@ package struct GossipCampaign {
                 lookAtFormation()
             }
             look()
-            if sequels.isEmpty, simulator.agrees(up: count) { break }
+            if followUps.isEmpty, simulator.agrees(up: count) { break }
         }
         if !simulator.agrees(up: count) { breach(.noAgreement, "no cluster of \(count) has formed") }
     }
@@ -231,20 +231,20 @@ package struct GossipCampaign {
     /// Advances time, and runs the events that become due.
     mutating func go(milliseconds: UInt64) {
         let end = simulator.now.advanced(byMilliseconds: milliseconds)
-        while let time = sequels.nextTime, time <= end, let sequel = sequels.next() {
+        while let time = followUps.nextTime, time <= end, let followUp = followUps.next() {
             simulator.run(until: time)
-            perform(sequel.kind)
+            perform(followUp.kind)
         }
         simulator.run(until: end)
     }
 
-    mutating func schedule(_ sequel: Sequel, afterMilliseconds delay: UInt64) {
-        sequels.schedule(sequel, at: simulator.now.advanced(byMilliseconds: delay))
+    mutating func schedule(_ followUp: FollowUp, afterMilliseconds delay: UInt64) {
+        followUps.schedule(followUp, at: simulator.now.advanced(byMilliseconds: delay))
     }
 
     private mutating func heal() {
         log("all is healed")
-        sequels = EventQueue()
+        followUps = EventQueue()
         simulator.endLinkFaults()
         if !splits.isEmpty { lastSplit = simulator.now }
         splits = []

@@ -1,17 +1,17 @@
 /// What a doctor check of all members from one node has shown: the answer to `POST /v1/doctor`.
 package struct DoctorReport: Codable, Hashable, Sendable {
     /// Whether traffic passes in one direction.
-    package struct Way: OpenEnumeration {
+    package struct Reachability: OpenEnumeration {
         package let rawValue: String
 
         package init(rawValue: String) { self.rawValue = rawValue }
 
-        package static let passes = Way(rawValue: "passes")
-        package static let fails = Way(rawValue: "fails")
+        package static let passes = Reachability(rawValue: "passes")
+        package static let fails = Reachability(rawValue: "fails")
         /// The other end did not report.
-        package static let unknown = Way(rawValue: "unknown")
+        package static let unknown = Reachability(rawValue: "unknown")
         /// Gossip goes over TCP alone.
-        package static let unused = Way(rawValue: "unused")
+        package static let unused = Reachability(rawValue: "unused")
     }
 
     /// A member as the checking node found it.
@@ -20,11 +20,11 @@ package struct DoctorReport: Codable, Hashable, Sendable {
         @Reported package var cluster: String
         package var liveness: MemberStatus.Liveness
         /// From the checking node to the member.
-        package var udpOut: Way
+        package var udpOut: Reachability
         /// From the member to the checking node.
-        package var udpBack: Way
-        package var tcpOut: Way
-        package var tcpBack: Way
+        package var udpBack: Reachability
+        package var tcpOut: Reachability
+        package var tcpBack: Reachability
         /// By how many milliseconds its wall clock is ahead; nil if it has not reported that.
         package var clock: Int?
         /// Whether it has the settings that should be equal on all nodes; nil if it has not reported them.
@@ -34,10 +34,10 @@ package struct DoctorReport: Codable, Hashable, Sendable {
             name: String,
             cluster: String,
             liveness: MemberStatus.Liveness,
-            udpOut: Way,
-            udpBack: Way,
-            tcpOut: Way,
-            tcpBack: Way,
+            udpOut: Reachability,
+            udpBack: Reachability,
+            tcpOut: Reachability,
+            tcpBack: Reachability,
             clock: Int?,
             settings: Bool?
         ) {

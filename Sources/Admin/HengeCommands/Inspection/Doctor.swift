@@ -56,10 +56,10 @@ enum DoctorText {
     }
 
     /// `ok`, or each direction that is not.
-    private static func ways(_ out: DoctorReport.Way, _ back: DoctorReport.Way) -> String {
+    private static func ways(_ out: DoctorReport.Reachability, _ back: DoctorReport.Reachability) -> String {
         if out == .passes, back == .passes { return "ok" }
         if out == .unused, back == .unused { return "unused" }
-        func word(_ way: DoctorReport.Way) -> String {
+        func word(_ way: DoctorReport.Reachability) -> String {
             switch way {
             case .passes: "ok"
             case .fails: "failed"

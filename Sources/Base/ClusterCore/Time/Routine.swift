@@ -20,7 +20,7 @@ public struct Routine: Sendable {
     }
 
     /// Makes the task due no later than `instant`.
-    public mutating func hasten(to instant: Instant) {
+    public mutating func bringForward(to instant: Instant) {
         due = min(due, instant)
         earliest = min(earliest, instant)
     }

@@ -25,7 +25,7 @@ extension ControlPlane {
         by caller: String = "",
         _ call: inout ControlCall
     ) -> OrderOutcome {
-        hasten(call.now.instant)
+        tickSoon(call.now.instant)
         switch order {
         case .drain: return startDrain(isForced: false, by: caller, &call)
         case .drainByForce: return startDrain(isForced: true, by: caller, &call)

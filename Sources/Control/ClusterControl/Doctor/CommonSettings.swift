@@ -57,8 +57,8 @@ struct CommonSettings: Hashable, Sendable {
     private var entries: [Entry] = []
 
     /// The arguments are those of `ChangeableSettings`.
-    init(compared: String, all: String, further: [ComparedSetting]) {
-        for word in compared.split(separator: " ") {
+    init(commonSettings: String, all: String, further: [ComparedSetting]) {
+        for word in commonSettings.split(separator: " ") {
             let key = String(word.prefix { $0 != "=" })
             let group = Group.allCases.first { $0.file.map { $0 + "-file" } == key } ?? .cluster
             let value = String(word.dropFirst(key.count + 1))
@@ -91,8 +91,12 @@ struct CommonSettings: Hashable, Sendable {
 
     /// Nil without settings to compare, as in simulations.
     static func digests(of settings: ChangeableSettings) -> [UInt16]? {
-        if settings.compared.isEmpty { return nil }
-        return CommonSettings(compared: settings.compared, all: settings.all, further: settings.furtherCompared).digests
+        if settings.commonSettings.isEmpty { return nil }
+        return CommonSettings(
+            commonSettings: settings.commonSettings,
+            all: settings.all,
+            further: settings.furtherCompared
+        ).digests
     }
 
     static func digest(of text: String) -> UInt16 { UInt16(truncatingIfNeeded: KeyHash.hash(Array(text.utf8))) }

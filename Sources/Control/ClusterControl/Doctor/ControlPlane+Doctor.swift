@@ -47,7 +47,7 @@ extension ControlPlane {
         guard let checker = requests.checker else { return }
         var result = DoctorCheck(
             own: membership.ownRecord,
-            settings: configuration.changeable.compared,
+            settings: configuration.changeable.commonSettings,
             allSettings: configuration.changeable.all,
             furtherCompared: configuration.changeable.furtherCompared,
             usesDatagrams: configuration.usesDatagrams,
@@ -91,7 +91,7 @@ extension ControlPlane {
                 hasHeardDatagrams: heard,
                 usesDatagrams: configuration.usesDatagrams,
                 isConnected: peers.isReachable(index),
-                settings: configuration.changeable.compared,
+                settings: configuration.changeable.commonSettings,
                 allSettings: configuration.changeable.all
             )
         )

@@ -30,7 +30,7 @@ package struct DoctorFinding: Hashable, Sendable {
 }
 
 /// The result of a connectivity check in one direction.
-package enum CheckedWay: String, Hashable, Sendable, CaseIterable {
+package enum CheckedReachability: String, Hashable, Sendable, CaseIterable {
     case passes
     case fails
     /// Unknown, because the other end did not report.
@@ -41,10 +41,10 @@ package enum CheckedWay: String, Hashable, Sendable, CaseIterable {
 
 extension CheckedMember {
     /// TCP to the member. An established connection without a reply counts as a failure.
-    package var tcpOut: CheckedWay { isConnected && reply != nil && !isPathOutBroken ? .passes : .fails }
+    package var tcpOut: CheckedReachability { isConnected && reply != nil && !isPathOutBroken ? .passes : .fails }
 
     /// TCP from the member, as it reports.
-    package var tcpBack: CheckedWay {
+    package var tcpBack: CheckedReachability {
         if isPathBackBroken { return .fails }
         guard let reply, !isPathOutBroken else { return .unknown }
         return reply.isConnected ? .passes : .fails
@@ -53,14 +53,14 @@ extension CheckedMember {
 
 extension DoctorCheck {
     /// UDP to the member.
-    package func udpOut(_ member: CheckedMember) -> CheckedWay {
+    package func udpOut(_ member: CheckedMember) -> CheckedReachability {
         guard usesDatagrams, member.reply?.usesDatagrams != false else { return .unused }
         if member.hasHeardDatagram { return .passes }
         return member.reply == nil ? .unknown : .fails
     }
 
     /// UDP from the member. Unless it was told over TCP to send some, its silence says nothing.
-    package func udpBack(_ member: CheckedMember) -> CheckedWay {
+    package func udpBack(_ member: CheckedMember) -> CheckedReachability {
         guard usesDatagrams, member.reply?.usesDatagrams != false else { return .unused }
         if member.isHeardByDatagram { return .passes }
         return member.reply == nil ? .unknown : .fails
@@ -78,8 +78,8 @@ extension DoctorCheck {
         from member: CheckedMember
     ) -> [(group: CommonSettings.Group, here: [String], there: [String])] {
         guard let reply = member.reply else { return [] }
-        let ours = CommonSettings(compared: settings, all: allSettings, further: furtherCompared)
-        let theirs = CommonSettings(compared: reply.settings, all: reply.allSettings, further: furtherCompared)
+        let ours = CommonSettings(commonSettings: settings, all: allSettings, further: furtherCompared)
+        let theirs = CommonSettings(commonSettings: reply.settings, all: reply.allSettings, further: furtherCompared)
         let hasWitness = member.record.isWitness || own.isWitness
         return CommonSettings.Group.allCases.compactMap { group in
             let here = ours.words(of: group, comparedWith: theirs, isUpgrading: isUpgrading)

@@ -106,12 +106,12 @@ extension ControlPlane {
                 call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
             }
             call.send(.stop)
-            hasten(call.now.instant)
+            tickSoon(call.now.instant)
             advanceLifecycle(&call)
         case .handOffLead:
             localLog.log.compactSoon()
             withLog(&call) { $0.handOffLead(now: $1, effects: &$2) }
-            hasten(call.now.instant)
+            tickSoon(call.now.instant)
             advanceLifecycle(&call)
         case .closeClients: call.effects.append(.closeClients)
         case .stepBack:

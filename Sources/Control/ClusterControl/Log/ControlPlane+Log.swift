@@ -165,7 +165,7 @@ extension ControlPlane {
 
     /// Passes changed rows of the table on to the shards.
     private mutating func follow(_ news: TableNews, _ call: inout ControlCall) {
-        hasten(call.now.instant, concernsMembers: news.concernsAll || news.concernsGenerations)
+        tickSoon(call.now.instant, concernsMembers: news.concernsAll || news.concernsGenerations)
         followQuarantine(&call)
         let concernsAll = decideAboutKeptStore(&call) || news.concernsAll
         // Shards that have forgotten their slices have forgotten which members read from replicas, too.

@@ -30,7 +30,7 @@ struct DeferredProposals: Sendable {
     }
 
     /// A write waits for a replica, and a slice decides one proposal at a time.
-    mutating func hasten(now: Instant) {
+    mutating func bringForward(now: Instant) {
         began = now
         if !proposals.isEmpty { nextDeadline = now }
     }

@@ -38,7 +38,7 @@ extension ControlPlane {
         // Only a settled member sets it, which distinguishes a returning member, whose vote is missed, from a new one.
         if upCount >= 3, membership.ownRecord.lifecycle == .up, !membership.ownRecord.sawThree { setSawThree(&call) }
         peers.noteChange(now: call.now.instant)
-        hasten(call.now.instant)
+        tickSoon(call.now.instant)
         for index in peers.others { tellShards(of: index, &call) }
         refreshRing(&call)
         refreshLogMembers(&call)
@@ -124,7 +124,7 @@ extension ControlPlane {
     package mutating func ringBuilt(_ result: RingOrder.Result, _ call: inout ControlCall) {
         ring.finish(result)
         useNewRing(&call)
-        hasten(call.now.instant)
+        tickSoon(call.now.instant)
     }
 
     private mutating func useNewRing(_ call: inout ControlCall) {

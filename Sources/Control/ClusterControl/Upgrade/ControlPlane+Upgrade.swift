@@ -135,7 +135,7 @@ extension ControlPlane {
         call.effects.append(.log(.settingsChanged(profile.settings)))
         localLog.log.mayBranch = !isSafe
         publisher.invalidate()
-        hasten(call.now.instant)
+        tickSoon(call.now.instant)
     }
 
     mutating func setVersion(_ version: ClusterVersion, _ call: inout ControlCall) {

@@ -105,15 +105,15 @@ final class ClientAcceptor {
     }
 
     private func acceptClients(_ listener: Int32, _ place: ClientPlace) {
-        let way: ArrivingClient.Way
+        let origin: ArrivingClient.Origin
         switch place {
-        case .open: way = .open
-        case .local: way = .local
+        case .open: origin = .open
+        case .local: origin = .local
         case .secured:
             guard let certificates = shared.certificates else {
                 preconditionFailure("clients come by TLS, and there is no certificate")
             }
-            way = .secured(certificates)
+            origin = .secured(certificates)
         }
         for _ in 0..<Self.acceptsPerTurnMax {
             guard let descriptor = group.accept(from: listener) else { return }
@@ -131,12 +131,12 @@ final class ClientAcceptor {
                 Socket.close(descriptor)
                 continue
             }
-            assign(ArrivingClient(descriptor: descriptor, way: way))
+            assign(ArrivingClient(descriptor: descriptor, origin: origin))
         }
     }
 
     private func assign(_ kept: KeptConnection) {
-        assign(ArrivingClient(descriptor: kept.descriptor, way: .kept(kept)))
+        assign(ArrivingClient(descriptor: kept.descriptor, origin: .kept(kept)))
     }
 
     private func assign(_ client: ArrivingClient) {

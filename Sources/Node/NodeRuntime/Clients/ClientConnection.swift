@@ -60,14 +60,14 @@ final class ClientConnection: EventHandler {
     init(_ client: ArrivingClient, itemBytesMax: Int, worker: Worker) {
         descriptor = client.descriptor
         self.worker = .passUnretained(worker)
-        switch client.way {
+        switch client.origin {
         case .kept(let kept): (session, isKeepable) = (worker.restoreSession(kept.session), true)
         case .open, .local: (session, isKeepable) = (ClientSession(token: 0, itemBytesMax: itemBytesMax), true)
         case .secured, .administrator:
             (session, isKeepable) = (ClientSession(token: 0, itemBytesMax: itemBytesMax), false)
         }
         var isLocal = false
-        switch client.way {
+        switch client.origin {
         case .open: tls = nil
         case .kept(let kept):
             tls = nil
@@ -89,7 +89,7 @@ final class ClientConnection: EventHandler {
         super.init()
         session.token = Int(bitPattern: Unmanaged.passUnretained(self).toOpaque())
         session.descriptor = descriptor
-        guard case .kept(let kept) = client.way else { return }
+        guard case .kept(let kept) = client.origin else { return }
         input.pointee.append(kept.input)
         session.output.buffer.append(kept.output)
         activity.at.store(min(kept.activeAt, openedAt).nanoseconds, ordering: .relaxed)

@@ -13,7 +13,7 @@ package enum ClientPlace: Hashable, Sendable {
 
 /// A connection on its way from a listener to a worker.
 struct ArrivingClient: Sendable {
-    enum Way: Sendable {
+    enum Origin: Sendable {
         case open
         case secured(TLSContext)
         case local
@@ -24,7 +24,7 @@ struct ArrivingClient: Sendable {
     }
 
     var descriptor: Int32
-    var way: Way
+    var origin: Origin
 }
 
 /// Supplies the listeners for clients: newly bound ones, or ones that the process has inherited.

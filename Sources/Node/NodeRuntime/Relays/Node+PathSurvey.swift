@@ -25,7 +25,7 @@ extension Node {
 
     private static func complete(_ survey: PathSurvey, until end: Instant, _ shared: SharedState) -> PathSurvey {
         guard let loop = try? EventLoop() else { return survey }
-        let prober = Prober(loop: loop, shared: shared)
+        let prober = PathProber(loop: loop, shared: shared)
         var survey = survey
         loop.run { now in
             for (probe, outcome) in prober.takeResults(now: now.instant) { survey.finish(probe, outcome) }

@@ -7,13 +7,13 @@ import Synchronization
 /// Runs the `PathFinder` on the control thread of a node or gateway, and passes its decisions to the other threads.
 final class PathWatch {
     private let shared: SharedState
-    private let prober: Prober
+    private let prober: PathProber
     private var finder = PathFinder()
     private var published: [NodeID: NodeID] = [:]
 
     init(loop: EventLoop, shared: SharedState) {
         self.shared = shared
-        prober = Prober(loop: loop, shared: shared)
+        prober = PathProber(loop: loop, shared: shared)
     }
 
     var nextDeadline: Instant { min(finder.nextDeadline, prober.nextDeadline) }

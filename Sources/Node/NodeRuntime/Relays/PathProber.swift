@@ -5,7 +5,7 @@ import PeerProtocol
 import Reactor
 
 /// Runs `PathProbe`s on an event loop.
-final class Prober {
+final class PathProber {
     private let loop: EventLoop
     private let shared: SharedState
     private var calls: [ProbeCall] = []
