@@ -48,15 +48,15 @@ import Testing
     }
 
     @Test func `other settings are refused at version 1 only`() {
-        #expect(join(at: .first, supporting: .third).nodes[1].stopReason != nil)
-        let simulator = join(at: .second, supporting: .third)
+        #expect(join(at: .first, supporting: .fourth).nodes[1].stopReason != nil)
+        let simulator = join(at: .second, supporting: .fourth)
         #expect(simulator.agrees(up: 2))
         #expect((0..<2).allSatisfy { simulator.eventCount(.configurationDiffers, at: $0) == 0 })
     }
 
     @Test(arguments: [
-        (ClusterVersion.first, ClusterVersion.first, ClusterVersion.third), (.second, .second, .third),
-        (.fourth, .third, .fourth),
+        (ClusterVersion.first, ClusterVersion.first, ClusterVersion.fourth), (.second, .third, .fourth),
+        (.fifth, .fourth, .fifth),
     ])
     func `an old program is refused in words that name the version, and logged once`(
         version: ClusterVersion,
@@ -77,19 +77,19 @@ import Testing
         )
     }
 
-    @Test func `a node ends instead of joining a member of release 0_3`() {
+    @Test func `a node ends instead of joining a member of release 0_4`() {
         var simulator = GossipSimulator(seed: 1)
         var old = MembershipConfiguration()
-        old.supportedVersion = .second
+        old.supportedVersion = .third
         simulator.start(simulator.add(seeds: [], configuration: old))
         simulator.start(simulator.add(seeds: [GossipSimulator.seed(0)], configuration: MembershipConfiguration()))
         simulator.run(milliseconds: 1000)
         #expect(simulator.nodes.map(\.stopReason) == [nil, .memberTooOld(name: "n0", at: GossipSimulator.endpoint(0))])
     }
 
-    @Test func `a node forms no cluster with a seed of release 0_3, and logs why`() {
+    @Test func `a node forms no cluster with a seed of release 0_4, and logs why`() {
         var simulator = GossipSimulator(seed: 1)
-        for supported in [ClusterVersion.newest, .second] {
+        for supported in [ClusterVersion.newest, .third] {
             var configuration = MembershipConfiguration()
             configuration.supportedVersion = supported
             _ = simulator.add(seeds: [GossipSimulator.seed(0), GossipSimulator.seed(1)], configuration: configuration)

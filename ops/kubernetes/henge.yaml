@@ -135,7 +135,7 @@ spec:
                 labelSelector: {matchLabels: {app.kubernetes.io/name: "henge"}, matchExpressions: [{key: statefulset.kubernetes.io/pod-name, operator: Exists}]}
       containers:
         - name: henge
-          image: henge:0.5.0
+          image: henge:0.6.0
           args: [serve, --config, /etc/henge/settings/henge.toml]
           env:
             - {name: HENGE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -146,7 +146,7 @@ struct VersionView: ContextCommand {
                 .refused,
                 """
                 henge \(context.version) cannot share a cluster with the release on \
-                \(outdated.map { PlainText.safe($0) }.joined(separator: ", ")); upgrade all members to 0.4 first
+                \(outdated.map { PlainText.safe($0) }.joined(separator: ", ")); upgrade all members to 0.5 first
                 """
             )
         }

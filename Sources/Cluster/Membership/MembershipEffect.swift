@@ -173,8 +173,8 @@ extension MembershipStopReason: CustomStringConvertible {
             """
         case .memberTooOld(let name, let endpoint):
             """
-            the member \(name) at \(endpoint) runs a release before 0.4, with which this program cannot share a \
-            cluster: upgrade all members to 0.4 first, or stop all of them and start them with this program
+            the member \(name) at \(endpoint) runs a release before 0.5, with which this program cannot share a \
+            cluster: upgrade all members to 0.5 first, or stop all of them and start them with this program
             """
         case .forgotten:
             "this node was removed from the cluster (forgotten or drained): restart it to rejoin"

@@ -32,10 +32,8 @@ package struct Preflight: Sendable {
         /// `store.memory`. Nil from release 0.4, and from a gateway.
         var memoryBytes: Int?
 
-        /// Only the format of its store shows that, and only if the memory is unchanged.
-        func isFromRelease03(memoryBytes: Int) -> Bool {
-            FirstCheckpoint.store(format: storeFormat, shardCount: shardCount, memoryBytes: memoryBytes) != nil
-        }
+        /// Whether the request is from a node of release 0.4 or older. A gateway has no store format.
+        var isFromOutdatedNode: Bool { storeFormat != 0 && memoryBytes == nil }
     }
 
     struct Reply: Codable {
@@ -204,10 +202,11 @@ package struct Preflight: Sendable {
                 """
             )
         }
-        if directory?.identity.memory.members?.isEmpty == false,
-            request.isFromRelease03(memoryBytes: plan.settings.memoryBytes)
-        {
-            throw CommandError(.usage, "it cannot share a cluster with release 0.3; upgrade all members to 0.4 first")
+        if directory?.identity.memory.members?.isEmpty == false, request.isFromOutdatedNode {
+            throw CommandError(
+                .usage,
+                "it cannot share a cluster with a release before 0.5; upgrade all members to 0.5 first"
+            )
         }
         if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
         try probe(plan, beside: request.sockets)

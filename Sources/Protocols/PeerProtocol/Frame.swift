@@ -26,8 +26,8 @@ public enum Frame {
     package static let version: UInt16 = ClusterVersion.newest.peerProtocol
     /// The oldest, which gateways of release 0.3 speak.
     package static let oldestVersion: UInt16 = 15
-    /// The oldest between members, that of release 0.4.
-    package static let oldestMemberVersion: UInt16 = 16
+    /// The oldest between members, that of release 0.5.
+    package static let oldestMemberVersion: UInt16 = 17
 
     /// The type of a frame.
     public enum Kind: UInt8, Sendable, CaseIterable {

@@ -101,8 +101,8 @@ extension ReplicationControl {
             "finalizeAwaitsMembers",
             NodeRules(cluster: .without(\.finalizeAwaitsMembers)),
             breaks: .supportedVersion,
-            in: "nodes=3 program=3 finalizeDelay=1000; crash n1; install n1 4; start n1; settle 60000; crash n2;"
-                + " install n2 4; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 3 0"
+            in: "nodes=3 program=4 finalizeDelay=1000; crash n1; install n1 5; start n1; settle 60000; crash n2;"
+                + " install n2 5; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 4 0"
         ),
         ReplicationControl(
             "steadyClock",

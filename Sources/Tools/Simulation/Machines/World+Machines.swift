@@ -54,7 +54,6 @@ extension World {
         if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
         configuration.watchesHealth = options.load.hasQuarantine
-        if node.program < .fourth { configuration.rules.mergesNeedSeeds = false }
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices
         var membership = MembershipConfiguration()

@@ -254,7 +254,7 @@ extension Scenario {
             nodes: 3,
             with: { $0.program = .first },
             steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
-            [.awaitVersion(.first, 0)] + rolled([0, 1, 2], to: .third),
+            [.awaitVersion(.first, 0)] + rolled([0, 1, 2], to: .fourth),
             rolled([0, 1, 2], to: .newest),
             [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .run(1000), .endStrict]
         ),
@@ -262,12 +262,12 @@ extension Scenario {
             "a held upgrade finalizes when it is resumed",
             nodes: 3,
             with: {
-                $0.program = .third
+                $0.program = .fourth
                 $0.finalizeDelayMilliseconds = 1000
             },
             steps: [.beginStrict] + rolled([0], to: .newest),
             [.holdUpgrade(at: 0)] + rolled([1, 2], to: .newest),
-            [.run(3000), .awaitVersion(.third, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
+            [.run(3000), .awaitVersion(.fourth, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
         ),
         Scenario(
             "settings change while an upgrade from version 2 is pending",
@@ -275,13 +275,13 @@ extension Scenario {
             with: { $0.program = .second },
             steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
             [.setReplicas(2, [0, 1, 2]), .awaitReplicas(2, 5000), .run(200), settled, .awaitVersion(.second, 0)],
-            rolled([0], to: .third) + rolled([0], to: .newest),
+            rolled([0], to: .fourth) + rolled([0], to: .newest),
             [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .awaitReplicas(2, 0), .endStrict]
         ),
         Scenario(
             "the old program is refused after finalization",
             nodes: 3,
-            steps: [.crash(2), .install(2, .third), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
+            steps: [.crash(2), .install(2, .fourth), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
             [.expectNoLease(2), .crash(2), .install(2, .newest), .start(2), served]
         ),
         Scenario(

@@ -28,8 +28,7 @@ extension Scenario {
     /// Ends some random schedules with a second cluster, blank or established, that swaps an address with a member.
     mutating func drawStrangers(seed: UInt64, members: [Int]) {
         var random = Xoshiro256(seed: seed ^ 0x7374_7261_6e67_6572)
-        // Release 0.4 merges with any cluster of its name.
-        guard Int.random(in: 0..<Self.strangersOneIn, using: &random) == 0, program == .newest else { return }
+        guard Int.random(in: 0..<Self.strangersOneIn, using: &random) == 0 else { return }
         func flip() -> Bool { Bool.random(using: &random) }
         func run(_ range: ClosedRange<UInt64>) -> Step { .run(UInt64.random(in: range, using: &random)) }
         var seeds = Set(0..<seedCount)

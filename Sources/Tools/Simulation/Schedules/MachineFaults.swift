@@ -1,4 +1,5 @@
 import ClusterCore
+import Membership
 
 /// Draws the faults of directories, disks, clocks, programs and settings for a random schedule.
 ///
@@ -28,7 +29,7 @@ struct MachineFaults {
         let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         // The previous release's cluster may be at any of its versions.
-        firstProgram = startsOld ? ClusterVersion(1 + UInt16(seed % 3)) : .newest
+        firstProgram = startsOld ? ClusterVersion(1 + UInt16(seed % 4)) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
         mayRollBack = startsOld
         isFinalized = !startsOld
@@ -157,7 +158,7 @@ struct MachineFaults {
     private mutating func changePrograms() -> Steps {
         let victim = member()
         if outdated.contains(victim) ? flip() : mayRollBack && flip() {
-            return install(outdated.contains(victim) ? .newest : .third, on: victim)
+            return install(outdated.contains(victim) ? .newest : .oldestMember, on: victim)
         }
         var steps = Self.calm
         for index in outdated.sorted() { steps += install(.newest, on: index) + [Self.settle] }
