@@ -39,8 +39,12 @@ let staticRuntime: [LinkerSetting] = [
     .unsafeFlags(["-Xlinker", "--icf=safe"]),
 ]
 
-/// Without the second flag, another compiler process reads the whole target, and expands its macros, to write the module.
-let unoptimized = ["-Onone", "-no-emit-module-separately-wmo"]
+/// The quick build compiles everything without optimization (ops/quick-build.sh), since no other flag reaches the
+/// dependencies. This setting overrides that for one target: the compiler gets `-Xfrontend` options last.
+let optimizedInQuickBuild: SwiftSetting = .unsafeFlags(
+    ["-Xfrontend", "-O", "-Xfrontend", "-enable-default-cmo"],
+    .when(traits: ["QuickBuild"])
+)
 
 /// Targets that no cache request passes through. Without optimization they compile in a quarter of the time.
 let coldTargets: Set = ["AdminServer", "HengeCommands", "NodeAdmin", "Restarts", "Settings", "Startup", "henge"]
@@ -83,8 +87,7 @@ let optimizedTests: Set = [
 ]
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    let optimization: [SwiftSetting] = optimizedTests.contains(name) ? [] : [.unsafeFlags(unoptimized)]
-    return .testTarget(name: name, dependencies: dependencies, swiftSettings: settings + optimization)
+    .testTarget(name: name, dependencies: dependencies, swiftSettings: settings)
 }
 
 let package = Package(
@@ -93,7 +96,7 @@ let package = Package(
         .executable(name: "henge", targets: ["henge"])
     ],
     traits: [
-        .trait(name: "QuickBuild", description: "Does not optimize the command line, the admin API and the startup.")
+        .trait(name: "QuickBuild", description: "For ops/quick-build.sh: optimizes the data path and the simulator.")
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
@@ -336,8 +339,9 @@ let package = Package(
     cxxLanguageStandard: .cxx17
 )
 
-for target in package.targets where coldTargets.contains(target.name) {
-    target.swiftSettings?.append(.unsafeFlags(unoptimized, .when(traits: ["QuickBuild"])))
+for target in package.targets {
+    let isOptimized = target.isTest ? optimizedTests.contains(target.name) : !coldTargets.contains(target.name)
+    if isOptimized { target.swiftSettings?.append(optimizedInQuickBuild) }
 }
 
 // SwiftPM recompiles a target only when the module of a *direct* dependency changes. But a target also compiles in the
