@@ -43,7 +43,7 @@ package final class AdminGate: Sendable {
         var refused: UInt64 = 0
     }
 
-    /// Whether whoever reaches the port may read, as those on loopback may.
+    /// Whether any caller may read, as callers on loopback may.
     private let isOpenToReaders: Bool
     /// Whether callers on loopback need a token to see keys too.
     private let hidesKeys: Bool

@@ -18,7 +18,7 @@ import NIOPosix
 package struct AdminLimits: Hashable, Sendable {
     /// The longest body of a request, in bytes.
     package var bodyBytesMax = 64 << 10
-    /// The same for a value that is to be stored.
+    /// The size limit for a body that is a value to store.
     package var valueBytesMax = 0
     /// Concurrent dashboard feeds. Further ones are refused, to leave connections for commands and probes.
     package var feedsMax = 32
@@ -177,7 +177,7 @@ final class ConnectionTable: Sendable {
         var channels: [ObjectIdentifier: any Channel] = [:]
         /// The connections that stream a live feed.
         var feeds: Set<ObjectIdentifier> = []
-        /// Those without a request under way, the longest idle first.
+        /// The connections without a request in progress, the longest idle first.
         var idle: [ObjectIdentifier] = []
         var nextRefusalLog = NIODeadline.distantPast
         var isClosed = false

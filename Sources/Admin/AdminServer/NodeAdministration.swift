@@ -13,7 +13,7 @@ package protocol MonitoredProcess: Sendable {
     func readiness() async -> Readiness
 }
 
-/// What it asks of a node or a gateway.
+/// What the admin port asks of a node or a gateway.
 package protocol ProcessAdministration: MonitoredProcess {
     /// Starts a hot restart. For one node, it returns when the preflight has passed.
     func restart(_ request: RestartRequest) async throws(AdministrationError) -> TaskReport
@@ -35,7 +35,7 @@ extension NodeAdministration {
     package var asNode: (any NodeAdministration)? { self }
 }
 
-/// What it asks of a node only.
+/// What the admin port asks of a node only.
 package protocol NodeAdministration: ProcessAdministration {
     /// The cluster as this node sees it.
     func status() async -> ClusterStatus
@@ -50,10 +50,10 @@ package protocol NodeAdministration: ProcessAdministration {
     /// Cancels a drain.
     func undrain(node: String) async throws(AdministrationError) -> TaskReport
 
-    /// Has the cluster forget a member that is down and will not return. `node` is a name or an address.
+    /// Makes the cluster forget a member that is down and will not return. `node` is a name or an address.
     func forget(node: String) async throws(AdministrationError) -> MembersReport
 
-    /// Has the node form a cluster with the seeds that answer, without a majority of them.
+    /// Makes the node form a cluster with the seeds that answer, without a majority of them.
     func form() async throws(AdministrationError) -> MembersReport
 
     /// The cluster version and the state of an upgrade.

@@ -22,7 +22,7 @@ struct Page {
         "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; object-src 'none'; "
         + "require-trusted-types-for 'script'"
 
-    /// By path; 100 KB at most, all together.
+    /// The dashboard's files by path. Together they have at most 100 KB.
     static let files = Dictionary(
         uniqueKeysWithValues: UnsafeBufferPointer(start: cdashboard_files, count: cdashboard_file_count).map { file in
             let bytes = Array(UnsafeBufferPointer(start: file.bytes, count: file.count))

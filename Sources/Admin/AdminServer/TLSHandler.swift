@@ -1,7 +1,7 @@
 package import NIOCore
 package import TLS
 
-/// Decrypts what comes through a channel by TLS, and encrypts what goes: between the socket and HTTP.
+/// Decrypts a channel's input and encrypts its output with TLS. It sits between the socket and HTTP.
 package final class TLSHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer

@@ -81,7 +81,7 @@ extension CommandContext {
         )
     }
 
-    /// Of the system call that has just failed.
+    /// The error of the system call that has just failed.
     private static func failure(_ attempt: String) -> CommandError {
         let reason = String(cString: strerror(errno))
         return CommandError(.failed, "cannot \(attempt): \(reason)")

@@ -173,7 +173,8 @@ public struct HostAndPort: Hashable, Sendable {
                 portText = rest.dropFirst()
             }
             host = host[host.index(after: host.startIndex)..<end]
-            // Also IPv4, because a template such as `[$(POD_IP)]:11215` must fit both families.
+            // Brackets may hold an IPv4 address too, because a template such as `[$(POD_IP)]:11215` must fit both
+            // families.
             guard IPAddress(host) != nil else { return nil }
         } else if let colon = host.lastIndex(of: ":"), host.firstIndex(of: ":") == colon {
             portText = host[host.index(after: colon)...]

@@ -80,7 +80,7 @@ public enum KeyHash {
 
 /// One of the equal parts of the key hash space: the unit of ownership, transfer and fencing.
 public enum Slice {
-    /// How many top bits of a key hash tell its slice.
+    /// The number of top bits of a key hash that select its slice.
     @inlinable public static var bits: UInt64 { cslices_bits }
     /// How many slices there are: 16,384. The simulator is linked with fewer.
     @inlinable public static var count: Int { 1 << Int(bits) }

@@ -39,7 +39,7 @@ public struct OperationParameters: Sendable, Hashable {
 
         /// The options with which a meta get can change the item. Winning a stale item changes it too.
         @inlinable public static var changes: Options { [.creates, .touches, .recaches] }
-        /// What a read may ask for that is answered from the item alone.
+        /// The options of a read that can be answered from the item alone.
         @inlinable public static var plainRead: Options { [.omitsValue, .leavesNoTrace, .encodesKey] }
         @inlinable public static var all: Options { Options(rawValue: 1 << 11 - 1) }
     }
@@ -59,7 +59,7 @@ public struct OperationParameters: Sendable, Hashable {
     }
 }
 
-/// The meta flags of an item, which go wherever it goes.
+/// The meta flags of an item, which are stored and replicated with it.
 public struct MetaFlags: OptionSet, Sendable, Hashable {
     public let rawValue: UInt8
 
@@ -78,19 +78,19 @@ public struct MetaFlags: OptionSet, Sendable, Hashable {
     @inlinable public static var all: MetaFlags { [.stale, .won, .encodedKey] }
 }
 
-/// What a meta command tells of an item beside its value, flags and CAS unique.
+/// The metadata that a meta command returns for an item beside its value, flags and CAS unique.
 public struct ItemFacts: Sendable, Hashable {
-    /// When the primary looked, by its clock, in Unix seconds.
+    /// The time of the lookup at the primary, by its clock, in Unix seconds.
     public var unixSeconds: UInt32 = 0
     /// Absolute Unix seconds before the request; 0 is never.
     public var expiryBefore: UInt32 = 0
     /// The same after it.
     public var expiry: UInt32 = 0
-    /// Since the last access before this request.
+    /// The time since the last access before this request.
     public var idleSeconds: UInt32 = 0
     /// The value's length, even if the value is omitted.
     public var valueBytes: UInt32 = 0
-    /// As they were before this request.
+    /// The flags as they were before this request.
     public var metaFlags: MetaFlags
     /// Whether the item was read before, since it was stored.
     public var isFetched = false

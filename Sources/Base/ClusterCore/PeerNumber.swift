@@ -12,7 +12,7 @@ public struct PeerNumber: Hashable, Comparable, Sendable {
     @inlinable
     public static var none: PeerNumber { PeerNumber(0) }
 
-    // By hand, so that comparisons in other modules are inlined: loops over all slices are made of them.
+    // Written out, so that comparisons in other modules are inlined: loops over all slices are made of them.
     @inlinable
     public static func == (left: PeerNumber, right: PeerNumber) -> Bool { left.value == right.value }
 

@@ -23,7 +23,7 @@ package enum Readable {
         return (scaled < 9.95 ? tenths(scaled) : String(Int(scaled.rounded()))) + units[unit]
     }
 
-    /// One decimal place.
+    /// Formats a value with one decimal place.
     package static func tenths(_ value: Double) -> String {
         let tenths = Int((value * 10).rounded())
         return "\(tenths / 10).\(tenths % 10)"

@@ -2,7 +2,7 @@
 package struct SickEvidence: Hashable, Sendable, CustomStringConvertible {
     package enum Cause: UInt8, Sendable, CaseIterable {
         case pauses = 1
-        /// It runs, but packets to or from it are lost.
+        /// The node runs, but packets to or from it are lost.
         case lateAnswers
         case largePackets
         case failingDisk
@@ -10,7 +10,7 @@ package struct SickEvidence: Hashable, Sendable, CustomStringConvertible {
     }
 
     package var cause: Cause
-    /// Of the time for `pauses`, and of the probes for `lateAnswers`; otherwise 0.
+    /// The share of the time for `pauses`, and of the probes for `lateAnswers`; otherwise 0.
     package var percent: UInt8
 
     package init(_ cause: Cause, percent: UInt8 = 0) {

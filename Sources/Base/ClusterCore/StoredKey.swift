@@ -30,7 +30,7 @@ public enum StoredKey {
         return UnsafeRawBufferPointer(rebasing: room[..<(prefixBytes + key.count)])
     }
 
-    /// What a tenant's keys begin with.
+    /// The prefix of a tenant's stored keys.
     public static func prefix(of tenant: UInt32) -> [UInt8] {
         [mark] + withUnsafeBytes(of: tenant.littleEndian) { Array($0) }
     }

@@ -91,7 +91,8 @@ public final class EventLoop {
     package let epoll: Int32
     private let registrationsMax: Int
     private let events: UnsafeMutablePointer<clinux_event>
-    /// In memory of its own: a stored property of a class is checked for overlapping accesses each time.
+    /// The table is allocated separately, because a stored property of a class is checked for overlapping accesses each
+    /// time.
     private let table: UnsafeMutablePointer<Table>
     private var isRunning = false
     private var isDispatching = false
@@ -196,8 +197,8 @@ public final class EventLoop {
         precondition(result == 0, "descriptor \(descriptor) was closed while watched (errno \(errno))")
     }
 
-    /// Forgets a descriptor and its handler, which hears nothing more, not even of events already taken from the
-    /// kernel. To be called before the descriptor is closed. Removing twice does nothing.
+    /// Removes a descriptor. Its handler gets no further event, not even one already taken from the kernel. Call it
+    /// before the descriptor is closed. A second call does nothing.
     public func remove(_ registration: Registration) {
         guard isCurrent(registration) else { return }
         let index = registration.slot
@@ -221,10 +222,10 @@ public final class EventLoop {
         return now
     }
 
-    /// The monotonic clock as it is now, for whoever must know how long the turn has taken.
+    /// Reads the monotonic clock again, for callers that measure the current iteration.
     public func readMonotonicClock() -> Instant { SystemClock.monotonic() }
 
-    /// Has `run` return after the current turn, for good. Other threads call it on `waker`.
+    /// Makes `run` return after the current iteration, permanently. Other threads call it on `waker`.
     public func stop() {
         waker.stop()
     }
@@ -242,7 +243,8 @@ public final class EventLoop {
         return max(Int(count), 0)
     }
 
-    /// What `epoll_wait` takes: -1 for ever, 0 not at all. Rounded up, so that a deadline has passed when it returns.
+    /// The timeout for `epoll_wait`: -1 for ever, 0 not at all. Rounded up, so that a deadline has passed when it
+    /// returns.
     private func milliseconds(until deadline: Instant) -> Int32 {
         if deadline == .distantFuture { return -1 }
         if deadline <= now.instant { return 0 }

@@ -26,7 +26,7 @@ package enum SystemClock {
         return UInt64(max(time.tv_sec, 0)) &* 1_000_000_000 &+ UInt64(time.tv_nsec)
     }
 
-    /// CLOCK_BOOTTIME: unmoved by whoever sets the time. It goes on while the host is suspended, as the leases of that time
+    /// CLOCK_BOOTTIME, which setting the time does not affect. It advances while the host is suspended, as the leases
     /// do at the other nodes.
     package static func monotonic() -> Instant {
         var time = timespec()

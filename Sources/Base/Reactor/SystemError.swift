@@ -61,7 +61,7 @@ extension SystemError: CustomStringConvertible {
         return "\(text.prefix(1).lowercased())\(text.dropFirst()) (\(String(cString: name)))"
     }
 
-    /// What the reader can do, where the number tells.
+    /// The remedy, if the error number implies one.
     private var advice: String? {
         switch (operation, code) {
         case (.listen, EADDRINUSE), (.listenLocally, EADDRINUSE): "is another node or memcached running there?"

@@ -42,7 +42,7 @@ public final class Waker: Sendable {
         }
     }
 
-    /// Has the loop's `run` return after a turn, now and whenever it is called again.
+    /// Makes the loop's `run` return after one iteration, now and whenever it is called again.
     public func stop() {
         stopped.store(true, ordering: .releasing)
         wake()
@@ -61,7 +61,7 @@ public final class Waker: Sendable {
         _ = state.exchange(State.awake, ordering: .acquiringAndReleasing)
     }
 
-    /// How many writes nobody has read, and forgets them; the loop itself never reads. For tests.
+    /// For tests: returns the number of unread writes, and resets it. The loop itself never reads them.
     package func takeWriteCount() -> UInt64 {
         clinux_eventfd_take(descriptor)
     }

@@ -11,7 +11,7 @@ struct EndpointThrottle: Sendable {
         self.capacity = capacity
     }
 
-    /// Whether it is allowed now; if so, the address's interval begins.
+    /// Returns whether the address may be served now, and if so starts its next interval.
     mutating func take(_ endpoint: Endpoint, now: Instant) -> Bool {
         recent.removeAll { $0.until <= now }
         guard recent.count < capacity, !recent.contains(where: { $0.endpoint == endpoint }) else { return false }

@@ -215,7 +215,7 @@ extension GossipHello {
     }
 }
 
-/// It has the form of a hello's first entry, so that a reader which does not know it skips it.
+/// An affiliation has the form of a hello's first entry, so that a reader which does not know it skips it.
 extension GossipAffiliation {
     private static let entryType: UInt8 = 3
 
@@ -335,7 +335,7 @@ extension MemberRecord {
         return buffer.array()
     }
 
-    /// What the hash of a record is that has this encoding.
+    /// The hash of the record with this encoding.
     static func hash(ofEncoded bytes: UnsafeRawBufferPointer) -> UInt64 { KeyHash.mix(KeyHash.hash(bytes)) }
 
     func encode(into buffer: inout ByteBuffer) {
@@ -410,7 +410,7 @@ extension ByteBuffer {
 }
 
 extension ByteReader {
-    /// What is left, without reading it.
+    /// The remaining bytes, which stay unread.
     fileprivate func rest() throws(MalformedBytes) -> UnsafeRawBufferPointer {
         var copy = self
         return try copy.bytes(remaining)

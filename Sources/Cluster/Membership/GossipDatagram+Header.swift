@@ -15,7 +15,7 @@ extension GossipDatagram {
             self.generation = generation
         }
 
-        /// 32 bytes, as they stand in a datagram.
+        /// The header's 32 bytes in wire format.
         package var encoded: [UInt8] {
             var buffer = ByteBuffer(capacity: 32)
             buffer.appendInteger(clusterTag)

@@ -27,7 +27,7 @@ package struct GossipDatagram: Hashable, Sendable {
         self.entries = entries
     }
 
-    /// What stands for a cluster's name in every datagram.
+    /// The hash that represents a cluster's name in every datagram.
     package static func tag(ofCluster name: String) -> UInt64 { KeyHash.mix(KeyHash.hash(Array(name.utf8))) }
 }
 
@@ -65,7 +65,7 @@ package enum GossipMessage: Hashable, Sendable {
 }
 
 extension GossipMessage {
-    /// Whether it is a reply, and so proves that the request arrived.
+    /// Whether the message is a reply, and so proves that the request arrived.
     var isAnswer: Bool {
         switch self {
         case .ack, .helloReply, .updated, .indirectAck, .nack: true
@@ -73,7 +73,7 @@ extension GossipMessage {
         }
     }
 
-    /// Whether it shows that the sender has the cluster's state.
+    /// Whether the message shows that the sender has the cluster's state.
     var isOfMember: Bool {
         switch self {
         case .ping(let probe), .ack(let probe): probe.hash != 0
@@ -115,7 +115,7 @@ package struct GossipHello: Hashable, Sendable {
     package var affiliation: GossipAffiliation?
 }
 
-/// What the sender of a hello knows about whether it belongs with the receiver.
+/// The evidence in a hello on whether its sender and its receiver belong to one cluster.
 package struct GossipAffiliation: Hashable, Sendable {
     package struct Decision: Hashable, Sendable {
         package var subject: NodeGeneration
@@ -124,9 +124,9 @@ package struct GossipAffiliation: Hashable, Sendable {
 
     /// Nil if the sender has never followed a cluster log.
     package var clusterID: UInt64?
-    /// The sender's seeds name the receiver's address, whoever is there.
+    /// The sender's seeds name the receiver's address, whichever node is there.
     package var namesReceiver: Bool
-    /// About the node that the sender last heard at that address.
+    /// The sender's decision about the node that last answered at that address.
     package var decision: Decision?
 }
 
@@ -139,13 +139,13 @@ package struct GossipRefusal: Hashable, Sendable {
         case forgotten = 4
     }
 
-    /// That of the hello.
+    /// The nonce of the refused hello.
     package var nonce: UInt32
     package var reason: Reason
-    /// The name of the refusing cluster for `foreignCluster`, its settings for `configuration`, the address of who has the
-    /// name for `nameTaken`.
+    /// The name of the refusing cluster for `foreignCluster`, its settings for `configuration`, the address of the node
+    /// that has the name for `nameTaken`.
     package var detail: String
-    /// Who has the name, for `nameTaken`.
+    /// The node that has the name, for `nameTaken`.
     package var holder: NodeID
 }
 

@@ -13,20 +13,20 @@ struct Introductions: Sendable {
     struct Entry: Sendable {
         let sender: NodeGeneration
         let name: String
-        /// Where its datagrams come from.
+        /// The source address of the node's datagrams.
         let endpoint: Endpoint
-        /// That address, the advertised one, and those of the contacts at which it has answered.
+        /// The node's source address, its advertised one, and those of the contacts at which it has answered.
         var addresses: Set<Endpoint>
         /// A lookup that began earlier may describe the previous user of the address.
         let firstHeard: Instant
         var lastHeard: Instant
-        /// For the next hello to it.
+        /// The nonce for the next hello to the node.
         var nonce: UInt32
-        /// It is blank, has no seeds, and has the name and the address of a member.
+        /// The node is blank, has no seeds, and has the name and the address of a member.
         var resemblesMember = false
         /// This node's decision. Nil while the seeds are being resolved; true is final.
         var isAccepted: Bool?
-        /// It has found no reason to accept this node.
+        /// The other node has found no reason to accept this node.
         var hasRejected = false
 
         var isStranger: Bool { isAccepted == false && hasRejected }
@@ -37,7 +37,7 @@ struct Introductions: Sendable {
     /// Beyond it the oldest entry is dropped, and its sender is checked again at its next hello.
     static let entriesMax = 512
 
-    /// The least recently heard first.
+    /// Ordered by last contact, the oldest first.
     private var entries: [Entry] = []
 
     func current(at now: Instant) -> ArraySlice<Entry> {

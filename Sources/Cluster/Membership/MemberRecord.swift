@@ -6,13 +6,13 @@ package enum Lifecycle: UInt8, Hashable, Sendable, CaseIterable {
     case joining = 0
     /// A settled member; goes to `draining`, or to `left` by force.
     case up = 1
-    /// Gives its slices away; goes back to `up`, or to `left`.
+    /// The member hands off its slices; goes back to `up`, or to `left`.
     case draining = 2
     /// Gone on purpose: a tombstone. Only a higher generation comes back.
     case left = 3
 }
 
-/// What the others say about a member, in ascending rank; refuted by the owner with a higher incarnation.
+/// A member's state as the others report it, in ascending rank. The member refutes it with a higher incarnation.
 package enum Liveness: UInt8, Hashable, Sendable, CaseIterable {
     case alive = 0
     /// Failed a probe; reroutes requests, changes no ring.
@@ -48,13 +48,13 @@ package struct MemberRecord: Hashable, Sendable {
     package var zone: String
     /// Share of the ring, in thousandths of a plain node, at most `weightMax`; 0 is a witness.
     package var weight: UInt32
-    /// Where memcache clients connect; port 0 is nowhere.
+    /// The address for memcache clients; port 0 means none.
     package var client: Endpoint
-    /// Where they connect by TLS.
+    /// The address for clients that use TLS.
     package var securedClient: Endpoint?
     /// UDP for gossip and TCP for links, on one port.
     package var cluster: Endpoint
-    /// Where operators connect; may be loopback.
+    /// The address of the admin port; it may be loopback.
     package var admin: Endpoint
     /// Hash of the settings that must be equal on all nodes.
     package var configurationHash: UInt64

@@ -3,21 +3,21 @@ package import ClusterCore
 /// What a node keeps about one other member: its record, which all share, and what is only known here.
 struct Peer: Sendable {
     fileprivate(set) var record: MemberRecord
-    /// Of the record; 0 for a tombstone, which counts in no sum.
+    /// The record's hash; 0 for a tombstone, which counts in no sum.
     fileprivate(set) var hash: UInt64 = 0
-    /// Exists exactly while the record says `suspect`.
+    /// Set if and only if the record's liveness is `suspect`.
     var suspicion: Suspicion?
     /// A `down` report about a member that is alive in this node's view. It applies only after a probe.
     var pendingDown: PendingDown?
-    /// When a tombstone is dropped; exists exactly while the record is one.
+    /// The time at which a tombstone is dropped. Set if and only if the record is a tombstone.
     var expires: Instant?
-    /// When it went down, by this node's clock and the age that others told.
+    /// The time at which the member went down, from this node's clock and the age that others reported.
     var lost: Instant?
-    /// When a down member was last tried, or told that it is down.
+    /// The time at which a down member was last probed, or notified that it is down.
     var tried: Instant?
     /// Updates that it has not acknowledged yet.
     var outbox: Outbox?
-    /// It has shown that it holds the cluster's state, and can hand it on.
+    /// The member has shown that it has the cluster's state, so others can pull from it.
     var isInside = false
     /// The last pull from it, and both hashes at that time, mixed.
     var pulled: (at: Instant, difference: UInt64)?
@@ -26,19 +26,19 @@ struct Peer: Sendable {
         self.record = record
     }
 
-    /// Whether something is to be done about it at some time, besides its expiry.
+    /// Whether the member has pending work other than its expiry.
     fileprivate var isPending: Bool { outbox != nil || suspicion != nil || pendingDown != nil }
 }
 
 /// A `down` that waits for the subject's own answer.
 struct PendingDown: Sendable {
     var record: MemberRecord
-    /// For how long the reporter has considered it down.
+    /// The time for which the reporter has considered the member down.
     var ageSeconds: UInt32
     var deadline: Instant
 }
 
-/// Records that one peer has to hear of directly, sent until it acknowledges; at most one entry per member.
+/// Records that are sent directly to one peer until it acknowledges them; at most one entry per member.
 struct Outbox: Sendable {
     /// The first `inFlight` of them went out under `sequence`.
     var ids: [NodeID] = []

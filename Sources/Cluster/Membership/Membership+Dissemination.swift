@@ -8,7 +8,7 @@ struct GossipItem: Sendable {
     var accuser: NodeID?
     /// How many transmissions remain.
     var transmits: Int
-    /// When it was queued.
+    /// When the update was queued.
     var since: Instant
 }
 
@@ -17,7 +17,7 @@ struct StatePull: Sendable {
     var peer: NodeID
     var endpoint: Endpoint
     var nonce: UInt32
-    /// One bit a part.
+    /// One bit for each part that has arrived.
     var received: UInt64 = 0
     var entries: [GossipEntry] = []
     var tries = 1
@@ -189,7 +189,7 @@ extension Membership {
         outbox.inFlight = 0
         outbox.tries = 0
         outbox.sequence = 0
-        // What did not fit goes out at once: `flushOutboxes` ends every call.
+        // Records that did not fit are sent at once, because `flushOutboxes` ends every call.
         outbox.next = Instant(nanoseconds: 0)
         table.edit(index) { $0.outbox = outbox.ids.isEmpty ? nil : outbox }
     }
@@ -241,7 +241,7 @@ extension Membership {
                 self.joinSettle = nil
                 effects.append(.joinedExisting)
             } else {
-                // One agrees, the second has not been heard yet: ask it.
+                // One member agrees and the second has not answered yet, so it is asked.
                 self.joinSettle?.since = now
                 let others = livingOthers.map { table.peers[$0].record.id }.filter { !joinSettle.agreed.contains($0) }
                 if let id = others.randomElement(using: &random) {
@@ -253,7 +253,7 @@ extension Membership {
 
     /// One more datagram is sent for each this many queued updates.
     private static let gossipItemsPerDatagram = 32
-    /// What a datagram costs beside its entries: the headers of UDP and IPv4, its own, and the sequence number.
+    /// A datagram's overhead: the headers of UDP and IPv4, its own, and the sequence number.
     private static let packetBytes = 28 + GossipDatagram.headerBytes + 4
 
     /// Drops news that waits for its turn although all have it: the hash has not changed for ten rounds, and another
@@ -274,7 +274,7 @@ extension Membership {
         }
         var receivers = randomLivingOthers(configuration.gossipFanout)
         if receivers.isEmpty { gossip.removeAll() }
-        // One datagram, as a rule; more where very many change at once, as when all start.
+        // One datagram usually suffices. More are sent if many members change at once, as when all start.
         let datagrams = min(configuration.gossipDatagramsMax, 1 + gossip.count / Self.gossipItemsPerDatagram)
         if gossip.count > min(configuration.pacedGossipItemsMax, table.memberCount / 3) { isGossipPaced = false }
         var next = 0
@@ -453,7 +453,7 @@ extension Membership {
 
     // MARK: Exchange over TCP
 
-    /// What to send on the connection that `.pull(from:)` asked for: this node's whole state.
+    /// The request for the connection that `.pull(from:)` asked for: this node's whole state.
     package func exchangeRequest(now: Instant) -> [UInt8] {
         encodedExchange(.exchangeRequest(hash: gossipedHash), target: nil, now: now)
     }

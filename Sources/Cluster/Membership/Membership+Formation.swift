@@ -53,7 +53,7 @@ extension Membership {
         return true
     }
 
-    /// What `formWithoutMajority` would answer.
+    /// Whether `formWithoutMajority` would succeed.
     package func mayFormWithoutMajority(now: Instant) -> Bool {
         // A member that has since gone silent does not block it, because it may be permanently lost.
         stage == .seeking && joinPull == nil && !bootstrap.isIDInUse(at: now)
@@ -183,7 +183,7 @@ extension Membership {
     mutating func call(_ endpoint: Endpoint, now: Instant, effects: inout [MembershipEffect]) {
         guard callThrottle.take(endpoint, now: now) else { return }
         sendHello(to: endpoint, nonce: contacts.invitationNonce, seesReceiver: false, now: now, effects: &effects)
-        // What prompted this call came over TCP from another node, so UDP may be blocked.
+        // The message that prompted this call came over TCP from another node, so UDP may be blocked.
         if let answering, answering.isStreamed, answering.endpoint != endpoint {
             let hello = makeHello(nonce: contacts.invitationNonce, seesReceiver: false, to: endpoint, now: now)
             stream(.hello(hello), to: endpoint, target: nil, effects: &effects)
@@ -298,7 +298,7 @@ extension Membership {
             isStreamed: answering?.isStreamed == true
         )
         guard isNews else { return }
-        // The sender must learn at once that it was heard, and the others that the resolved seed list has changed.
+        // The sender must learn at once that its hello arrived, and the others that the resolved seed list has changed.
         for other in contacts.contacts.indices where contacts.contacts[other].answer != nil {
             contacts.contacts[other].nextTry = min(
                 contacts.contacts[other].nextTry,
@@ -704,7 +704,7 @@ extension Membership {
             ? configuration.lostSeedCallMilliseconds : configuration.lostSeedRetryMilliseconds
     }
 
-    /// A member calls the seeds that are not among the living. The sides of a split meet again through them, and a
+    /// A member calls the seeds that are not live members. The sides of a split meet again through them, and a
     /// reinstalled seed learns that its cluster exists.
     mutating func advanceLostSeeds(to now: Instant, effects: inout [MembershipEffect]) {
         guard contacts.nextLostRetry <= now else { return }

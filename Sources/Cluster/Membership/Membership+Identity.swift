@@ -8,7 +8,8 @@ import ClusterCore
 // starter is admitted.
 
 extension Membership {
-    /// Whether a hello must wait because its id is living at another address; if so, its sender is told where.
+    /// Whether a hello must wait because a live member at another address has its id. If so, its sender gets that
+    /// address.
     mutating func holdsBack(
         _ record: MemberRecord,
         at endpoint: Endpoint,

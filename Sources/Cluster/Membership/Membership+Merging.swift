@@ -260,7 +260,7 @@ extension Membership {
         }
     }
 
-    /// Raises the own incarnation above what others said of this node.
+    /// Raises this node's incarnation above the one that others reported for it.
     mutating func answer(_ word: OwnWord, now: Instant, effects: inout [MembershipEffect]) {
         guard word.incarnation < .max, word.sequence < .max, own.sequence < .max else {
             stop(.superseded, effects: &effects)

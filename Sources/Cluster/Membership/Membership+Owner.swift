@@ -3,15 +3,15 @@ package import ClusterCore
 /// The result of an operator's request to forget a member.
 package enum ForgetOutcome: Hashable, Sendable {
     case forgotten
-    /// It is alive or suspect: drain it, or stop it first.
+    /// The member is alive or suspect: drain it, or stop it first.
     case refusedLiving
-    /// No such member; also one that left or is forgotten already.
+    /// The member is unknown, has left, or is already forgotten.
     case unknown
 }
 
 extension Membership {
-    /// States the own lifecycle, and tells all. `joining → up → draining → left`, `draining → up`; `left` from anywhere
-    /// is final. Nothing happens where it is stated already.
+    /// Sets this node's lifecycle and announces it: `joining → up → draining → left`, or `draining → up`. `left` may
+    /// follow any state and is final. Setting the current state does nothing.
     package mutating func setLifecycle(
         _ lifecycle: Lifecycle,
         now: Instant,
@@ -49,8 +49,8 @@ extension Membership {
         finish(now, effects: &effects)
     }
 
-    /// A graceful stop: tells all that this node goes down, so that nobody needs to find out. It remains a member and
-    /// comes back with its next start. Keep calling `advance` and `receive` until `hasSaidFarewell`, or for a second.
+    /// Announces a graceful stop, so that the members need not detect it. This node remains a member and comes back
+    /// with its next start. Keep calling `advance` and `receive` until `hasSaidFarewell`, or for a second.
     package mutating func announceDown(now: Instant, effects: inout [MembershipEffect]) {
         if stage == .seeking { stage = .stopped }
         guard stage == .joined else { return }

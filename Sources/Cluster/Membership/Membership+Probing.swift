@@ -15,7 +15,7 @@ struct Probe: Sendable {
     /// An extended deadline for reading replies that arrived by `endsAt`.
     var readBy: Instant?
 
-    /// When the probe has failed.
+    /// The time at which the probe counts as failed.
     var failsAt: Instant { readBy ?? endsAt }
     var next: Instant { min(indirectAt ?? failsAt, failsAt) }
 }
@@ -166,7 +166,7 @@ extension Membership {
     }
 
     mutating func indirectlyAcknowledge(_ sequence: UInt32, by helper: NodeID) {
-        // Only those that were asked may answer for another.
+        // Only a member that was asked for an indirect probe may acknowledge for the target.
         guard let index = probes.firstIndex(where: { $0.sequence == sequence && $0.helpers.contains(helper) }) else {
             return
         }
@@ -234,7 +234,7 @@ extension Membership {
         }
     }
 
-    /// Each member once, in an order drawn anew for each round: bounds the time until any is probed.
+    /// Each round visits every member once, in a new random order. That bounds the time until a member is probed.
     private mutating func nextInProbeOrder() -> NodeID? {
         for _ in 0..<2 {
             while let id = probeOrder.popLast() {
@@ -277,7 +277,7 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        // Only for members, so that an outsider cannot make this node ping a third party.
+        // Only members may ask, so that an outsider cannot make this node ping a third party.
         guard stage == .joined, relays.count < Self.relaysMax, table[requester] != nil, subject != own.id else {
             return
         }
@@ -397,14 +397,16 @@ extension Membership {
 
     // MARK: Hints from links
 
-    /// A link to that member broke or was refused: probes it at once, through others too. Marks nobody down by itself.
+    /// Reports a broken or refused link to a member, which is then probed at once, also indirectly. This alone marks no
+    /// member down.
     package mutating func reportUnreachable(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) {
         guard stage == .joined, let peer = table[id], peer.record.isLiving else { return }
         startProbe(of: id, isUrgent: true, now: now, effects: &effects)
         finish(now, effects: &effects)
     }
 
-    /// That member answered over a link: an open probe of it has succeeded, and if it is down, it hears of that at once.
+    /// Reports that a member answered over a link. An open probe of it succeeds, and if it is marked down, it is
+    /// notified at once.
     ///
     /// After a partition, links reconnect within a third of a second. The next regular probe may be seconds away.
     package mutating func reportReachable(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) {

@@ -21,7 +21,7 @@ extension Membership {
             .map { Stranger(name: $0.name, endpoint: $0.endpoint) }.sorted { $0.endpoint < $1.endpoint }
     }
 
-    /// Takes a call over TCP that was meant for the previous user of this address. A hello shows both sides who is there.
+    /// Handles a TCP connection that was meant for the previous node at this address. A hello identifies both sides.
     package mutating func noteMisdirectedCall(
         by caller: NodeID,
         from endpoint: Endpoint,
@@ -38,7 +38,7 @@ extension Membership {
         if age ?? .max >= Self.recheckMilliseconds { call(endpoint, now: now, effects: &effects) }
     }
 
-    /// What this node's hellos to an address carry.
+    /// The affiliation that this node's hellos to an address carry.
     func affiliation(for endpoint: Endpoint, now: Instant) -> GossipAffiliation? {
         guard configuration.clusterRules.mergesNeedSeeds else { return nil }
         let namesReceiver = contacts.seeds.contains { $0.names([endpoint]) && isCurrent($0, now: now) }
@@ -140,7 +140,7 @@ extension Membership {
             && contacts.contacts.contains { $0.isRemembered && entry.addresses.contains($0.endpoint) }
     }
 
-    /// Whether a seed's addresses hold for whoever is there now.
+    /// Whether a seed's addresses are recent enough to identify the nodes that use them now.
     private func isCurrent(_ seed: Seed, now: Instant) -> Bool {
         guard let lookup = seed.lastLookup else { return !seed.isName }
         return stage == .seeking && !lookup.hasFailed

@@ -36,8 +36,8 @@ extension Membership {
     /// How long a check listens.
     static let udpCheckMilliseconds: UInt64 = 5000
 
-    /// Sends the member a ping by UDP and listens from now on. `number` tells one check from another with the same
-    /// member: another call with the same number goes on with it. Nothing happens for whom this node does not know.
+    /// Sends the member a ping by UDP and starts to listen. `number` identifies the check: another call with the same
+    /// number continues it. An unknown member is ignored.
     package mutating func tryDatagrams(
         to id: NodeID,
         number: UInt64,
@@ -62,7 +62,7 @@ extension Membership {
         finish(now, effects: &effects)
     }
 
-    /// What the check has shown; nothing for one that does not run.
+    /// The check's result so far; empty if the check is not running.
     package func udpCheckResult(with id: NodeID, number: UInt64) -> UDPCheckResult {
         var result = UDPCheckResult()
         if let udpCheck = udpChecks.first(where: { $0.subject == id && $0.number == number }) {

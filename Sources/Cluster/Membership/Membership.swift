@@ -33,7 +33,7 @@ package struct Membership: Sendable {
         case joined
         /// Announces its departure until all have acknowledged it, and accepts no more updates.
         case leaving
-        /// Stopped: neither sends nor learns.
+        /// The node has stopped, and neither sends nor receives.
         case stopped
     }
 
@@ -94,15 +94,14 @@ package struct Membership: Sendable {
     /// Addresses of foreign clusters' nodes that were logged, the last ones.
     var foreignLogged: [Endpoint] = []
 
-    /// Where UDP does not pass.
+    /// The endpoints that UDP does not reach.
     var streamed = StreamedEndpoints()
     /// The running UDP checks, oldest first.
     var udpChecks: [UDPCheck] = []
 
-    // Within one call.
-    /// Where the datagram came from that is being answered, and whether over TCP: the answer goes back that way.
+    // The source and transport of the datagram that is being handled, which its reply uses too. Valid within one call.
     var answering: (endpoint: Endpoint, isStreamed: Bool)?
-    /// When the datagram arrived that is being read.
+    /// The arrival time of the datagram that is being handled.
     var arrived: Instant
     /// How old the last datagram was whose age is evidence of a slow node, and when it was read.
     var oldInbox: (ageNanoseconds: UInt64, readAt: Instant)?
@@ -192,7 +191,7 @@ package struct Membership: Sendable {
     /// The records of members that left or were forgotten, as far as they are kept, by id.
     package var tombstones: [MemberRecord] { table.peers.map(\.record).filter(\.isTombstone) }
 
-    /// What is known of one member, this node and tombstones included.
+    /// The record of one member, this node and tombstones included.
     package func record(of id: NodeID) -> MemberRecord? { id == own.id ? own : table[id]?.record }
 
     /// The own record.
@@ -205,10 +204,10 @@ package struct Membership: Sendable {
     /// How many members are up and not marked down, this node included: as many as are in the ring.
     package var upCount: Int { table.upCount + (own.lifecycle == .up && own.isLiving ? 1 : 0) }
 
-    /// Whether any owner has ever said that it saw three members up.
+    /// Whether any member has ever reported that it saw three members up.
     package var sawThree: Bool { own.sawThree || table.peers.contains { $0.record.sawThree } }
 
-    /// The seeds by their addresses, and what was heard there last.
+    /// The seeds' addresses, each with its last answer.
     package var seedContacts: [MembershipSeeking.Contact] {
         var result = seeking.contacts.filter { contact in
             guard let endpoint = contact.endpoint else { return true }
@@ -227,7 +226,7 @@ package struct Membership: Sendable {
     /// Whether this node may create a new cluster log: not if it was a member, or has heard from a former member.
     package var mayFound: Bool { bootstrap.mayFound }
 
-    /// Addresses of others to which gossip goes over TCP, since UDP does not pass.
+    /// The number of addresses to which gossip uses TCP, because UDP does not reach them.
     package var streamedCount: Int { streamed.count }
 
     /// Cheaper than `phase`, which describes every seed of a seeking node.
@@ -389,7 +388,7 @@ package struct Membership: Sendable {
                     tellOfItsEnd(index, at: endpoint, now: now, effects: &effects)
                 }
             } else if record.generation > datagram.senderGeneration {
-                // The sender has been superseded, and stops when it hears of the newer record.
+                // The sender has been superseded, and stops when it receives the newer record.
                 tellOfItsEnd(index, at: endpoint, now: now, effects: &effects)
             }
         }

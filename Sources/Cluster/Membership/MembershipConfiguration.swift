@@ -22,9 +22,9 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     /// Each node probes one other per interval. Longer: less traffic, later detection.
     package var probeIntervalMilliseconds: UInt64 = 500
-    /// From a ping to the call for indirect probes. Shorter: more indirect probes on a slow network.
+    /// The time from a ping until indirect probes start. A shorter one causes more of them on a slow network.
     package var directTimeoutMilliseconds: UInt64 = 150
-    /// From a ping to the suspicion.
+    /// The time from an unanswered ping until its target is suspected.
     package var probeEndMilliseconds: UInt64 = 400
     /// How many others are asked for an indirect probe.
     package var indirectProbeCount = 3
@@ -35,7 +35,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// From this local health score on, a node attributes failures to itself rather than to others.
     package var unwellHealth = 4
 
-    /// Up to so many members, an update goes to all directly and is acknowledged.
+    /// Up to this many members, an update goes to all directly and is acknowledged.
     package var directMembersMax = 32
     /// A direct update without acknowledgement is sent again after this time.
     package var updateRetryMilliseconds: UInt64 = 50
@@ -61,7 +61,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var suspicionIntervals: UInt64 = 4
     /// The timeout of an unconfirmed suspicion, as a multiple of the minimum.
     package var suspicionMostFactor: UInt64 = 6
-    /// So many independent confirmations bring the time down to the least; 0 to 3.
+    /// The number of independent confirmations that shorten a suspicion to its minimum; 0 to 3.
     package var suspicionConfirmations = 2
 
     /// How long a member is down before the ring is made without it.
@@ -70,7 +70,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var dampingMilliseconds: UInt64 = 1000
     /// The longest damping wait.
     package var dampingMostMilliseconds: UInt64 = 60_000
-    /// For each interval in which it was not marked down, the wait is halved.
+    /// For each interval in which a node was not marked down, its wait is halved.
     package var dampingCalmMilliseconds: UInt64 = 60_000
 
     /// One `down` member is probed per interval, for ever.
@@ -87,7 +87,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// A member that is alone resolves the seeds' names at this interval; also the interval of the calls for a node that
     /// does not follow `listenBeforeBootstrap`.
     package var lostSeedRetryMilliseconds: UInt64 = 5000
-    /// So many lost seeds are called at a time at most, and with chance min(1, this/alive).
+    /// The most lost seeds that are contacted at a time. The probability of a contact is min(1, this / live members).
     package var lostSeedTriesMax = 8
     /// How long a fresh cluster waits for silent seeds once a majority sees each other; three times that for a node
     /// that remembers peers but does not know that it was a member.
@@ -103,9 +103,9 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     /// A full exchange with a random member, the backstop of all else.
     package var fullExchangeIntervalMilliseconds: UInt64 = 30_000
-    /// One peer with the same difference is pulled from once per interval.
+    /// The minimum time between pulls from one peer while the difference stays the same.
     package var pullPeerIntervalMilliseconds: UInt64 = 1000
-    /// One peer with a new difference is pulled from once per interval.
+    /// The minimum time between pulls from one peer if the difference has changed.
     package var pullNewDifferenceMilliseconds: UInt64 = 20
     /// Pulls a second, by all peers together, and the burst that may run ahead.
     package var pullsPerSecond: UInt64 = 2
@@ -119,9 +119,9 @@ package struct MembershipConfiguration: Hashable, Sendable {
 
     /// How long a `left` or `forgotten` record is kept.
     package var tombstoneMilliseconds: UInt64 = 24 * 3600 * 1000
-    /// So many tombstones at most; the one that expires first goes first.
+    /// The maximum number of tombstones. At the limit, the one that expires first is dropped.
     package var tombstonesMax = 1024
-    /// So many records at most, tombstones included; further ids are refused.
+    /// The maximum number of records, tombstones included; further ids are refused.
     package var recordsMax = 4096
     /// Payload of a datagram, 600 to 65,000 bytes.
     package var datagramBytesMax = 1200

@@ -70,7 +70,7 @@ package enum MembershipEvent: Hashable, Sendable {
 }
 
 extension MembershipEvent {
-    /// What sort of event it is, under the name that operators and metrics know.
+    /// The kind of an event, with the name that operators and metrics see.
     package enum Kind: String, Hashable, Sendable, CaseIterable {
         case joined
         case suspected
@@ -182,13 +182,13 @@ extension MembershipStopReason: CustomStringConvertible {
     }
 }
 
-/// Where a node stands on its way into a cluster.
+/// A node's progress in joining a cluster.
 package enum MembershipPhase: Hashable, Sendable {
-    /// Calls seeds and remembered peers; goes to `joined`.
+    /// The node contacts its seeds and remembered peers, until it has `joined`.
     case seeking(MembershipSeeking)
-    /// Part of a cluster, whatever the own lifecycle says.
+    /// The node is part of a cluster, in any lifecycle state.
     case joined
-    /// Has announced its departure, or was stopped. Final.
+    /// The node has announced its departure, or was stopped. This phase is final.
     case ended
 }
 
@@ -220,7 +220,7 @@ package struct MembershipSeeking: Hashable, Sendable {
 
     /// Why a node does not form a cluster yet, even with a majority of the seeds.
     package enum Delay: Hashable, Sendable {
-        /// It has just started, and listens for calls from an existing cluster.
+        /// The node has just started, and listens for calls from an existing cluster.
         case listening
         /// A member, or a former member, has called; nil if its address is unknown.
         case clusterExists(at: Endpoint?)

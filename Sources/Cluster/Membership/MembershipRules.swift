@@ -2,7 +2,7 @@ import ClusterCore
 
 /// Rules of gossip.
 package struct MembershipRules: RuleSet {
-    /// A node that hears itself suspected refutes it.
+    /// A node refutes a suspicion of itself.
     package var refutesSuspicion = true
     /// News about a member that is down or gone is stored even if that state remains.
     package var storesEvidenceAboutDead = true

@@ -16,7 +16,7 @@ package struct RebalancePause: Sendable {
         var name: String
         var liveness: Liveness
         var since: Instant
-        /// It no longer counts towards a pause, because rebalancing was resumed without it.
+        /// The member no longer counts towards a pause, because rebalancing was resumed without it.
         var isReleased = false
 
         package init(_ record: MemberRecord, since: Instant) {
@@ -30,7 +30,7 @@ package struct RebalancePause: Sendable {
     /// The rebalance pause while it is on.
     package struct Engagement: Hashable, Sendable {
         package var since: Instant
-        /// When it expires; nil until it delays a removal.
+        /// When the pause expires; nil until it delays a removal.
         package var until: Instant?
         /// The sorted names of the members that failed together; empty if the cause is poor local health.
         package var lost: [String]
@@ -49,7 +49,7 @@ package struct RebalancePause: Sendable {
 
     /// The length of a pause, counted from the first removal that it delays.
     let milliseconds: UInt64
-    /// By id.
+    /// Sorted by member id.
     private var troubles: [Trouble] = []
     /// After a pause has expired or was released, poor local health starts no other until it has been good again.
     private var isHealthReleased = false

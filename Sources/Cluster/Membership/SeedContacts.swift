@@ -7,7 +7,7 @@ struct Seed: Sendable {
     var addresses: [Endpoint]?
     /// When to resolve again; never for an address.
     var nextResolve: Instant
-    /// When the lookups began that have no result yet, the oldest first.
+    /// The start times of the lookups that have no result yet, the oldest first.
     var openLookups: [Instant] = []
     /// The last one that has ended. If it has failed, `addresses` are those of an earlier one.
     var lastLookup: (began: Instant, hasFailed: Bool)?
@@ -16,7 +16,7 @@ struct Seed: Sendable {
 
     func names(_ endpoints: Set<Endpoint>) -> Bool { addresses?.contains(where: endpoints.contains) == true }
 
-    /// Whether it needs no lookup, or one has ended that began at that time or later.
+    /// Whether the seed needs no lookup, or a lookup that began at or after that time has ended.
     func isResolved(since time: Instant) -> Bool { lastLookup.map { $0.began >= time } ?? !isName }
 }
 
@@ -25,7 +25,7 @@ struct SeedContact: Sendable {
     let endpoint: Endpoint
     var isSeed: Bool
     let isRemembered: Bool
-    /// Tells which hello an answer belongs to.
+    /// Matches an answer to its hello.
     let nonce: UInt32
     /// The node itself, by its address or by the echo of its own hello.
     var isSelf: Bool
@@ -37,7 +37,7 @@ struct SeedContact: Sendable {
     var memberName: String?
 }
 
-/// What a contact said last.
+/// A contact's last answer.
 struct SeedAnswer: Sendable {
     var record: MemberRecord
     var at: Instant
@@ -45,7 +45,7 @@ struct SeedAnswer: Sendable {
     var seesMe: Bool
     var seedListHash: UInt64
     var supportedVersion: ClusterVersion
-    /// Whether it came over TCP.
+    /// Whether the answer came over TCP.
     var isStreamed: Bool
 }
 
@@ -58,7 +58,7 @@ struct SeedContacts: Sendable {
     var nextLostRetry: Instant
     /// When a member that is alone resolves the seeds' names again.
     var nextLostResolve: Instant
-    /// When the conditions for forming were last looked at; nil before the first time.
+    /// When the conditions for forming were last evaluated; nil before the first time.
     var evaluated: Instant?
 
     private let own: Endpoint
@@ -197,7 +197,8 @@ struct SeedContacts: Sendable {
 
     // MARK: The list as all its nodes see it
 
-    /// One address per node: this node's own and the answerers' by what they advertise, the silent ones' as written.
+    /// One address per node: the advertised one for this node and those that answered, and the configured one for the
+    /// others.
     var list: [Endpoint] {
         var endpoints: [Endpoint] = []
         for contact in contacts where contact.isSeed {

@@ -9,7 +9,7 @@ struct Suspicion: Hashable, Sendable {
     static let accusersMax = 4
 
     var since: Instant
-    /// In the order in which they were heard of.
+    /// The members that suspect it, in the order in which their reports arrived.
     private(set) var accusers: [NodeID] = []
 
     /// Whether three have confirmed the first accuser.

@@ -4,7 +4,7 @@ extension ClusterVersion {
     /// Every member's program must support this version, that of release 0.5, also in a cluster of a lower one.
     package static let oldestMember = fourth
 
-    /// What a program must support to be a member of a cluster of this version.
+    /// The version that a program must support to be a member of a cluster of this version.
     package var requiredOfMembers: ClusterVersion { max(self, .oldestMember) }
 }
 

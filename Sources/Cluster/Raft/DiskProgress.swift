@@ -28,7 +28,7 @@ struct DiskProgress: Sendable {
         self.sentIndex = storedIndex
     }
 
-    /// When the write under way began; nil where there is none.
+    /// The start time of the write in progress; nil if there is none.
     var writingSince: Instant? { hasFailed ? nil : write?.started }
 
     /// How long the last write took, or the age of the write in flight if that is longer.
@@ -52,7 +52,7 @@ struct DiskProgress: Sendable {
         if ballot != self.ballot { next.ballot = ballot }
         if isSnapshotNew { next.snapshot = log.snapshot }
         if sentIndex < log.lastIndex {
-            // What the snapshot covers need not be written any more.
+            // Entries that the snapshot covers need not be written any more.
             let start = max(sentIndex, isSnapshotNew ? log.snapshot.index : 0)
             next.segment = log.entries(after: start, countMax: .max, bytesMax: .max)
         }

@@ -141,7 +141,7 @@ extension ByteBuffer {
 }
 
 extension LogWrite {
-    /// Appends the write as one record of a journal: a byte that says which parts follow, and these.
+    /// Appends the write as one record of a journal: a byte of flags, then the parts that it names.
     package func encode(into buffer: inout ByteBuffer) {
         let parts = (ballot == nil ? 0 : 1) | (snapshot == nil ? 0 : 2) | (segment == nil ? 0 : 4)
         buffer.append(UInt8(parts))

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// One entry of the log. Its index, counted from 1, follows from where it stands.
+/// One entry of the log. Its index, counted from 1, follows from its position.
 package struct LogEntry: Hashable, Sendable {
     package enum Content: Hashable, Sendable {
         /// The first entry of each leader: with it, all before it are committed.
@@ -20,7 +20,7 @@ package struct LogEntry: Hashable, Sendable {
         self.content = content
     }
 
-    /// What the entry counts against the limits of a message, in bytes: about its length there.
+    /// The entry's approximate encoded size in bytes, for the size limit of a message.
     var weight: Int {
         switch content {
         case .leaderStart: 16
@@ -71,7 +71,7 @@ package struct LogSegment: Hashable, Sendable {
 
 /// The state after a prefix of the log. It replaces those entries.
 package struct LogSnapshot: Hashable, Sendable {
-    /// Index and term of the last entry that is in it; both 0 at a node that has heard of no log yet.
+    /// The index and term of the last entry that the snapshot covers; both 0 at a node that has no log yet.
     package var index: UInt64
     package var term: UInt64
     /// The voter lists in force at that index.
@@ -86,7 +86,7 @@ package struct LogSnapshot: Hashable, Sendable {
         self.state = state
     }
 
-    /// What a node starts with that has heard of no log yet.
+    /// The snapshot of a node that has no log yet.
     package static let none = LogSnapshot(index: 0, term: 0, voters: VoterLists([]), state: [])
 
     /// The initial snapshot of a new log, identical on all its first voters.

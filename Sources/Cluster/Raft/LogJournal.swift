@@ -11,7 +11,7 @@
 import ClusterCore
 
 package struct LogJournal: Sendable {
-    /// What a write means for the file.
+    /// The file operation that stores a write.
     package enum Step: Hashable, Sendable {
         case append([UInt8])
         /// The new file, to be put in the old one's place as a whole.
@@ -81,7 +81,7 @@ package struct LogJournal: Sendable {
         return Self.header + Self.record(write, at: Self.header.count)
     }
 
-    /// Notes a write, and says how to bring it to the file.
+    /// Records a write, and returns the file operation that stores it.
     package mutating func take(_ write: LogWrite) -> Step {
         stored.apply(write)
         if write.snapshot != nil {

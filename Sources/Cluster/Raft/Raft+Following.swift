@@ -34,7 +34,7 @@ extension Raft {
     ) {
         guard case .follower(var follower) = role else { return }
         var segment = segment
-        // What is committed is the same everywhere.
+        // Committed entries are identical on all nodes.
         segment.dropFirst(through: min(commitIndex, segment.lastIndex))
         let matchesBefore =
             segment.previousIndex <= commitIndex || log.term(at: segment.previousIndex) == segment.previousTerm
@@ -61,8 +61,8 @@ extension Raft {
         disk.noteTruncation(after: index)
     }
 
-    /// The greatest index below one that did not match at which the logs may be equal: before all entries of the term
-    /// that stands there, since the leader lacks one of them.
+    /// After a mismatch at `index`, returns the greatest lower index at which the logs may match. It skips all entries
+    /// of the conflicting term, since the leader lacks one of them.
     private func matchHint(before index: UInt64) -> UInt64 {
         guard index <= log.lastIndex, let term = log.term(at: index) else { return min(log.lastIndex, index - 1) }
         var hint = index - 1

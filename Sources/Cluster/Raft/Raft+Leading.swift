@@ -5,7 +5,7 @@ struct FollowerProgress: Sendable {
     var id: NodeID
     /// The follower has the log on disk up to here.
     var storedIndex: UInt64 = 0
-    /// What to send next: one after what the follower seems to have.
+    /// The index to send next: one after the last entry that the follower seems to have.
     var nextIndex: UInt64
     /// The commit index that was sent last.
     var toldCommit: UInt64 = 0
@@ -72,7 +72,7 @@ extension Raft {
         return deadline
     }
 
-    /// When a majority will have been silent for too long.
+    /// The time at which the leader has had no answer from a quorum for too long.
     private func quorumDeadline(of leader: Leader) -> Instant {
         let heard = countedVoters.quorumValue { $0 == id ? .distantFuture : leader[$0]?.heard ?? leader.nextHeartbeat }
         return (heard ?? .distantFuture).advanced(byMilliseconds: configuration.electionTimeoutMostMilliseconds)

@@ -30,13 +30,15 @@
 package import ClusterCore
 
 package struct Raft: Sendable {
-    /// What a node is in its term.
+    /// A node's role in its term.
     enum Role: Sendable {
-        /// Takes entries from the leader, if one is known. Goes to `candidate` when it has not heard one for long.
+        /// A follower accepts entries from the leader, if one is known. After the election timeout it becomes a
+        /// candidate.
         case follower(Follower)
-        /// Asks for votes. Goes to `leader` with a majority, to `follower` when it hears a leader or a higher term.
+        /// A candidate requests votes. A quorum makes it the leader; a leader's message or a higher term makes it a
+        /// follower.
         case candidate(Candidate)
-        /// Orders the entries. Goes to `follower` when it hears a higher term or no majority any more.
+        /// The leader orders the entries. It becomes a follower when it sees a higher term or loses its quorum.
         case leader(Leader)
     }
 
@@ -45,16 +47,17 @@ package struct Raft: Sendable {
         /// The log matches the leader's up to this index.
         var matchedIndex: UInt64 = 0
         var incoming: IncomingSnapshot?
-        /// The last log index when the leader asked this node to take over. It stands once that entry is on disk, unless
-        /// the leader has sent more entries by then.
+        /// The last log index when the leader asked this node to take over. This node campaigns once that entry is on
+        /// disk, unless the leader has sent more entries by then.
         var takeOverIndex: UInt64?
     }
 
     struct Candidate: Sendable {
-        /// Who would vote for this node in the next term, itself included; nil unless it has asked for pre-votes.
+        /// The nodes that would vote for this node in the next term, itself included; nil unless it has asked for
+        /// pre-votes.
         var preVotes: [NodeID]?
-        /// Who voted for this node in this term; itself only once that vote is on disk. Nil unless it has been a candidate
-        /// ever since it started the term: a node must not win the same term twice.
+        /// The nodes that voted for this node in this term; itself only once that vote is on disk. Nil unless it has
+        /// been a candidate ever since it started the term: a node must not win the same term twice.
         var votes: [NodeID]?
         var isHandoff = false
     }
@@ -74,20 +77,20 @@ package struct Raft: Sendable {
     /// Nodes that follow without a vote, sorted by id.
     package internal(set) var learners: [NodeID] = []
 
-    /// Set if this node may have lost entries that it had acknowledged. It neither votes nor stands for election until
-    /// it has all entries committed before its return. The value is the index to reach: the lowest last index in any
-    /// leader's heartbeat, or `max` before the first.
+    /// Set if this node may have lost entries that it had acknowledged. It neither votes nor campaigns until it has all
+    /// entries committed before its return. The value is the index to reach: the lowest last index in any leader's
+    /// heartbeat, or `max` before the first.
     private(set) var forgottenIndex: UInt64?
 
-    /// When a leader was heard last; nil where none was in this term.
+    /// The time of the last message from a leader; nil if there was none in this term.
     var leaderHeard: Instant?
-    /// When to stand for election; drawn anew when a leader is heard.
+    /// The time at which this node campaigns. Each message from a leader draws a new one.
     var electionDeadline: Instant
     /// When this node's last vote reached its disk.
     var voteStored: Instant?
 
     /// Starts from what is on disk. The owner's state is that of `stored.snapshot`; committed entries after it come as
-    /// effects once a leader says that they are.
+    /// effects once a leader confirms their commit.
     package init(
         id: NodeID,
         configuration: RaftConfiguration = RaftConfiguration(),
@@ -112,7 +115,7 @@ package struct Raft: Sendable {
 
     package var term: UInt64 { ballot.term }
 
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     package var leader: NodeID? {
         switch role {
         case .follower(let follower): follower.leader
@@ -146,8 +149,8 @@ package struct Raft: Sendable {
         log.entries(after: index, countMax: .max, bytesMax: .max)
     }
 
-    /// Committed entries after an index, as many as a message carries; nil where there are none, or the log no longer has
-    /// the first of them: then the snapshot stands for them.
+    /// Committed entries after an index, as many as fit into a message. Nil if there are none, or if the snapshot has
+    /// replaced the first of them.
     package func committedEntries(after index: UInt64) -> LogSegment? {
         guard index < commitIndex else { return nil }
         let segment = log.entries(
@@ -187,8 +190,8 @@ package struct Raft: Sendable {
         }
     }
 
-    /// Whether this node's log lets it stand for election. A node that the newest list omits may stand until that list
-    /// is known to be committed: the new voters may lack that entry, and cannot win without it (section 4.2.2).
+    /// Whether this node's log lets it campaign. A node that the newest list omits may campaign until that list is
+    /// known to be committed: the new voters may lack that entry, and cannot win without it (section 4.2.2).
     package var mayLead: Bool { mayVote && log.voters(since: commitIndex, contain: id) }
 
     /// Whether this node's disk works and still has everything that the node has acknowledged.
@@ -226,7 +229,7 @@ package struct Raft: Sendable {
         finish(now, effects: &effects)
     }
 
-    /// Compares terms; returns whether the message is to be looked at further.
+    /// Compares terms; returns whether the message must be processed further.
     private mutating func takeTerm(
         of message: RaftMessage,
         from sender: NodeID,
@@ -312,7 +315,7 @@ package struct Raft: Sendable {
         return true
     }
 
-    /// What is due at the end of each call: one write with all that is new.
+    /// Ends each call with one write of everything that has changed.
     mutating func finish(_ now: Instant, effects: inout [RaftEffect]) {
         if let index = forgottenIndex, acknowledgedIndex >= index { forgottenIndex = nil }
         if let write = disk.nextWrite(ballot: ballot, log: log, now: now) { effects.append(.store(write)) }

@@ -2,7 +2,7 @@
 package struct RaftConfiguration: Hashable, Sendable {
     /// The heartbeat interval. A shorter one costs more messages and allows shorter election timeouts.
     package var heartbeatMilliseconds: UInt64 = 50
-    /// The election timeout is drawn anew each time between this value and the next, so that two voters rarely stand at
+    /// The election timeout is drawn at random between this value and the next, so that two voters rarely campaign at
     /// once. The minimum must span several heartbeats.
     package var electionTimeoutLeastMilliseconds: UInt64 = 150
     /// A leader that a majority has not answered for this time steps down.

@@ -53,7 +53,7 @@ package struct SnapshotPart: Hashable, Sendable {
     package var index: UInt64
     package var lastTerm: UInt64
     package var voters: VoterLists
-    /// Where the part stands in the state, in bytes.
+    /// The byte offset of this part in the snapshot's state.
     package var offset: UInt64
     package var bytes: [UInt8]
     package var isLast: Bool
@@ -87,20 +87,21 @@ package enum RaftEffect: Hashable, Sendable {
     case restore(LogSnapshot)
 }
 
-/// What becomes of a proposal.
+/// The outcome of a proposal.
 package enum ProposalAnswer: Hashable, Sendable {
-    /// It is in this leader's log. It is committed once an entry with this index *and* term is; another may come there.
+    /// The entry is in this leader's log. It is committed once an entry with this index *and* term is; until then
+    /// another may replace it.
     case accepted(index: UInt64, term: UInt64)
-    /// It went to another node, and may be lost there or on the way.
+    /// The proposal was forwarded to another node, and may be lost there or on the way.
     case passedOn(to: NodeID)
     case refused(Refusal)
 
     package enum Refusal: Hashable, Sendable {
-        /// Nobody is known to lead.
+        /// No leader is known.
         case noLeader
         /// The leader is handing off, or has as many entries under way as it may.
         case busy
-        /// It is longer than `messageBytesMax`.
+        /// The proposal is longer than `messageBytesMax`.
         case tooLarge
     }
 }

@@ -4,7 +4,7 @@ import ClusterCore
 struct ReplicatedLog: Sendable {
     private(set) var snapshot: LogSnapshot
     private(set) var segment: LogSegment
-    /// The voter lists and where they stand, oldest first: the one in force at the snapshot, and all after it.
+    /// The voter lists and their log indices, oldest first: the one in force at the snapshot, and all after it.
     private var voterHistory: [(index: UInt64, lists: VoterLists)]
 
     init(_ stored: StoredLog) {

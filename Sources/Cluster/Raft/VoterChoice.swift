@@ -5,9 +5,9 @@ package struct VoterCandidate: Hashable, Sendable {
     package var id: NodeID
     /// The node's failure domain, such as a rack or a site; if empty, the node is a domain of its own.
     package var zone: String
-    /// Whether it has been a full member for long enough to be relied on.
+    /// Whether the node has been a full member for long enough to be relied on.
     package var isSettled: Bool
-    /// Whether it has been down for so long that another takes its place.
+    /// Whether the node has been down for so long that another takes its place.
     package var isGone: Bool
 
     package init(id: NodeID, zone: String = "", isSettled: Bool = true, isGone: Bool = false) {

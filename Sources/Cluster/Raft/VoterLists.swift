@@ -5,9 +5,9 @@ package import ClusterCore
 /// The change is *joint consensus* (Ongaro, 2014, section 4.3): while there are two lists, elections and entries need a
 /// majority of each, so one voter can become three in a single step and no two majorities miss each other.
 package struct VoterLists: Hashable, Sendable {
-    /// The voters, sorted by id, each once. Empty at a node that has heard of no log yet.
+    /// The voters, sorted by id, each once. Empty at a node that has no log yet.
     package let current: [NodeID]
-    /// The voters that are to follow, sorted by id, each once; nil where no change is under way.
+    /// The new voters during a change, sorted by id, each once; otherwise nil.
     package let next: [NodeID]?
 
     /// Sorts the lists and leaves out what is there twice.

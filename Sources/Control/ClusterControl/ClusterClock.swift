@@ -81,7 +81,7 @@ package struct ClusterClock: Sendable {
     private var ownOrigin: Int64 = 0
     private var hasServed = false
     private var samples: [Sample] = []
-    /// Since when this node has been ahead of the voters, and by how much at least.
+    /// The time since which this node has been ahead of the voters, and its smallest lead since then.
     private var lead: (since: Instant, milliseconds: Int64)?
     /// After a step back: when all nodes have followed, and the time before the step.
     private var lastStep: (settlesAt: Instant, fromSeconds: UInt32)?

@@ -14,7 +14,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var savesOnStop = false
     /// Whether a sick node is quarantined. Otherwise there is only a warning.
     package var quarantines = true
-    /// It takes effect from cluster version 4 on.
+    /// Compression takes effect from cluster version 4 on.
     package var compression = CompressionMode.off
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for doctor checks to compare; at
     /// most 255 bytes.
@@ -65,7 +65,7 @@ package struct ControlConfiguration: Sendable {
     package var closeMilliseconds: UInt64 = 5000
     /// How long a node that has stopped serving keeps refusing members' requests before it exits.
     package var farewellMilliseconds: UInt64 = 200
-    /// How many membership events are kept for operators; the oldest goes.
+    /// How many membership events are kept for operators; the oldest is dropped.
     package var membershipEventsMax = 256
     /// Whether gossip goes by UDP, and over TCP only where that does not pass.
     package var usesDatagrams = true

@@ -18,7 +18,7 @@ package enum ControlEffect {
     case buildRing(RingOrder)
     /// Pass this to the replication plane, in order.
     case command(ReplicationCommand)
-    /// Until when this node may serve.
+    /// This node may serve until that time.
     case lease(until: Instant)
     /// Workers keep the cluster's time by this from now on.
     case adjustClock(ClockSetting)
@@ -61,7 +61,7 @@ package enum ControlEffect {
 
 /// Why a node takes a new id, and so what it discards.
 package enum NewIdentity: Hashable, Sendable {
-    /// Its directory is a copy of a running node's. It discards its id, log, keys and remembered peers.
+    /// This node's directory is a copy of a running node's. It discards its id, log, keys and remembered peers.
     case clone(of: Endpoint)
     /// The cluster knows a higher generation of its id. It discards its id and log.
     case superseded

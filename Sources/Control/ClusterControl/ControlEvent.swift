@@ -1,7 +1,7 @@
 package import ClusterCore
 package import Membership
 
-/// What is worth a line in the log.
+/// The events that the shell logs.
 package enum ControlEvent: Sendable {
     case membership(MembershipEvent)
     case formed
@@ -18,34 +18,34 @@ package enum ControlEvent: Sendable {
     case late(name: String)
     /// This node was fenced, and rejoins with its items in a new generation.
     case lifeEnded
-    /// It forks the log and continues, because no quorum answers.
+    /// This node forks the log and continues, because no quorum answers.
     case separated
-    /// It leaves its side of a split for the other.
+    /// This node leaves its side of a split for the other.
     case rejoins
-    /// It has met another cluster of the same name and key, and discards everything to join it.
+    /// This node has met another cluster of the same name and key, and discards everything to join it.
     case joinsOlderCluster
-    /// Its log differs from that of this member, which has a quorum. It discards its log and items.
+    /// This node's log differs from that of the named member, which has a quorum. This node discards its log and items.
     case forkDetected(name: String)
     /// The quorum is lost for good, and the cluster continues with all slices empty.
     case recovered
-    /// It cannot read what is committed, and neither serves nor votes.
+    /// This node cannot read the committed log, and neither serves nor votes.
     case logUnreadable(String)
     case finalized(ClusterVersion)
     /// The cluster's settings are these now.
     case settingsChanged(ClusterSettings)
-    /// Its own settings differ from the cluster's.
+    /// This node's settings differ from the cluster's.
     case settingsDiffer(String)
-    /// It is configured with cache-aside, which the cluster version does not allow yet.
+    /// This node is configured with cache-aside, which the cluster version does not allow yet.
     case cacheAsideAwaitsUpgrade
     /// Writing the cluster log to its disk has failed.
     case logFailed
     case drainStarted(slices: Int)
     case drainCancelled
-    /// Nothing has moved for a while, and why.
+    /// The drain has made no progress for a while; the text gives the reason.
     case drainBlocked(String)
     case drained
     case handingOver(slices: Int)
-    /// It stops although it is still the primary of so many slices: nobody could take them in time.
+    /// This node stops while it is still the primary of some slices, because no member could take them in time.
     case leftBehind(slices: Int)
     case stalled(milliseconds: UInt64)
     case quarantined(name: String, SickEvidence)

@@ -5,7 +5,7 @@ import Membership
 package import PeerProtocol
 import SliceTable
 
-// What the shell brings from the network.
+// Network events that the shell delivers.
 
 extension ControlPlane {
     /// Gossip; `isStreamed`: over TCP. `ageNanoseconds`: how long it had lain in the socket.

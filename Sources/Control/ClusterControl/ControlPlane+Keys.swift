@@ -47,7 +47,7 @@ extension ControlPlane {
         if knowsMore { sendKeys(to: Int(peer.value), &call.turn) }
     }
 
-    /// The ring is on disk: it is used from now on, and the others hear of it.
+    /// Called once the key ring is on disk. This node then uses it and sends it to the others.
     package mutating func stored(_ ring: KeyRing, _ call: inout ControlCall) {
         guard keys.stored(ring) else { return }
         call.effects.append(.useKeys(ring))

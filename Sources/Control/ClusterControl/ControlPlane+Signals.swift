@@ -39,7 +39,7 @@ extension ControlPlane {
         }
     }
 
-    /// Whether it adds a replica, or removes one that works and that the ring no longer wants.
+    /// Whether the proposal adds a replica, or removes one that works and that the ring no longer wants.
     private func mayDefer(_ proposal: ServingState.Proposal, of slice: Int) -> Bool {
         guard proposal.kind == .drop else { return proposal.kind == .add }
         guard !localLog.isBeingReplaced, log.table[slice].inSync.contains(proposal.replica),

@@ -38,7 +38,7 @@ package struct ControlPlane: ~Copyable {
     var requests = AdminRequests()
     var keys = KeyExchange()
 
-    // What only this file changes.
+    // Only this file changes the following properties.
 
     private(set) var membership: Membership
     private(set) var clock = ClusterClock()
@@ -46,9 +46,9 @@ package struct ControlPlane: ~Copyable {
     private(set) var replication = ReplicationLink()
     private(set) var outcome = Outcomes()
     private(set) var journal: MembershipJournal
-    /// Those whose start the journal has, but not their end.
+    /// The impairments whose start the journal has, but not their end.
     private var notedImpairments: [Impairment] = []
-    /// Of `configuration.changeable`.
+    /// The digests of `configuration.changeable`.
     private(set) var commonDigests: [UInt16]?
     /// For the slices that a starting node waits for.
     private var awaitedSlice = SliceCursor()
@@ -314,7 +314,7 @@ package struct ControlPlane: ~Copyable {
         return membership.members.allSatisfy { $0.liveness == .alive }
     }
 
-    /// A node that waits for its seeds says so, now and then.
+    /// Logs periodically that this node waits for its seeds.
     private mutating func noteSeeking(_ call: inout ControlCall) {
         guard nextSeekingNote <= call.now.instant, case .seeking(let seeking) = membership.phase else { return }
         nextSeekingNote = call.now.instant.advanced(byMilliseconds: 10_000)

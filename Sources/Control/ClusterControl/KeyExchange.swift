@@ -16,27 +16,27 @@ package enum KeyRingChange: Hashable, Sendable {
     case remove(ClusterKeyID, isForced: Bool)
 }
 
-/// Who has which keys.
+/// The keys of each member.
 package struct KeyRingView: Hashable, Sendable {
     package struct Member: Hashable, Sendable {
         package var name: String
         package var isLiving: Bool
-        /// The keys that it said it has, the one that it encrypts with first; nil where it has not said so far.
+        /// The keys that the member has reported, its active one first; nil if it has reported none.
         package var keys: [ClusterKeyID]?
     }
 
     /// This node's keys, the one that it encrypts with first.
     package var keys: [ClusterKeyID]
-    /// By name, this node included.
+    /// Sorted by name, this node included.
     package var members: [Member]
 
-    /// The members that have not said that they have that key.
+    /// The members that have not reported that key.
     package func lacking(_ key: ClusterKeyID) -> [Member] {
         members.filter { $0.keys?.contains(key) != true }
     }
 }
 
-/// The ring in use, the one that is being stored, and what others said they have.
+/// The ring in use, the one that is being stored, and the keys that other members have reported.
 struct KeyExchange: Sendable {
     /// Nil where the cluster has no key.
     private(set) var ring: KeyRing?
@@ -51,10 +51,10 @@ struct KeyExchange: Sendable {
         self.ring = ring
     }
 
-    /// The keys that a member said it has, the one that it encrypts with first; nil where it has not said so far.
+    /// The keys that a member has reported, its active one first; nil if it has reported none.
     func keys(of peer: PeerNumber) -> [ClusterKeyID]? { told[peer] }
 
-    /// That generation of a member is over.
+    /// Forgets the keys of a generation that has ended.
     mutating func forget(_ peer: PeerNumber) { told[peer] = nil }
 
     /// Carries out an operator's change.

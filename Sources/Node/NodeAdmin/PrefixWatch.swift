@@ -63,7 +63,7 @@ final class PrefixWatch: Sendable {
         }
     }
 
-    /// Those of the prefixes that no member has seen, if the cluster has had traffic.
+    /// The prefixes that no member has seen, if the cluster has had traffic.
     static func unused(_ prefixes: [String], in reports: [StatisticsReport]) -> [String] {
         var (reads, used) = (0 as UInt64, Set<String>())
         for report in reports {

@@ -7,7 +7,7 @@ import Reactor
 
 /// Derives a process's `RequestProblems` from its counters, so that workers need not report them.
 struct ProblemWatch {
-    /// They are checked less often while nothing is going on, so that an idle process stays idle.
+    /// The counters are checked less often while nothing is going on, so that an idle process stays idle.
     private static let interval = (inUse: Duration.seconds(1), idle: Duration.seconds(3))
     /// Bursts must not flood the log.
     private static let logMilliseconds: UInt64 = 60_000

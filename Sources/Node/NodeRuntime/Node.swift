@@ -54,7 +54,7 @@ package enum NodeEvent: Sendable {
 package enum NodeEnd: Sendable {
     case stopped
     case failed(String)
-    /// Its data directory must be reset, and the process started again.
+    /// The node's data directory must be reset, and the process started again.
     case needsNewIdentity(NewIdentity)
     /// The next process is to take over. The listeners are open, and `SharedState.keptClients` has the clients.
     case restarting(KeptRoutes)
@@ -367,7 +367,7 @@ package final class Node: Restartable {
         }
     }
 
-    /// Has the cluster forget a member that is down.
+    /// Makes the cluster forget a member that is down.
     package func forget(node: String) async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.forget(node: node) { continuation.resume(returning: $0) })
@@ -375,7 +375,7 @@ package final class Node: Restartable {
         }
     }
 
-    /// Has the node form a cluster without a majority of its seeds.
+    /// Makes the node form a cluster without a majority of its seeds.
     package func form() async -> OrderOutcome {
         await withCheckedContinuation { continuation in
             let isPosted = post(.form { continuation.resume(returning: $0) })

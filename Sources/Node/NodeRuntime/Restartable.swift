@@ -14,7 +14,7 @@ package protocol Restartable: AnyObject, Sendable {
 
 /// What a hot restart has to know about the running process.
 package struct RestartFacts: Sendable {
-    /// Whether it has completed its start.
+    /// Whether the process has completed its start.
     package var isReady: Bool
     /// Whether the members refuse a node whose cluster-wide settings differ from theirs.
     package var needsEqualSettings = false

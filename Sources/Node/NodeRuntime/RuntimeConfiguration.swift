@@ -15,7 +15,7 @@ package struct LiveSettings: Sendable {
     /// After how many seconds of silence a client is disconnected; 0 is never.
     package var idleTimeoutSeconds: Int
     package var control = ChangeableSettings()
-    /// Who may use the cache. Nil: there is no users file.
+    /// The cache's users. Nil: there is no users file.
     package var users: Users?
     /// The certificates presented to TLS clients; set if any listener is `secured`.
     package var certificates: TLSContext?

@@ -21,7 +21,7 @@ package final class SharedState: Sendable {
     let workers: [WorkerPort]
     let control: ControlPort
     let replication: ReplicationPort
-    /// Until when the node may serve, in nanoseconds of the monotonic clock.
+    /// The end of the node's lease, in nanoseconds of the monotonic clock.
     let leaseUntil = Atomic<UInt64>(0)
     let clock = SharedClock(SystemClock.read())
     /// Client connections that are open.
@@ -35,7 +35,7 @@ package final class SharedState: Sendable {
     /// When the control loop last ran, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
     let counters = RuntimeCounters()
-    /// Of the control and replication threads.
+    /// The traffic of the control and replication threads.
     let backgroundTraffic = TrafficCounters()
     let watchers: WatchHub
     /// At a hot restart: the connections from the restart before it that no worker has got yet.
@@ -191,7 +191,7 @@ package final class SharedState: Sendable {
         for worker in workers { worker.post(.gatewayKeysChanged) }
     }
 
-    /// Has the settings read again, on another thread: disks may be slow.
+    /// Reloads the settings on another thread, because disks may be slow.
     ///
     /// - Parameter requester: the client's request that waits for it.
     func reload(for requester: UInt64?, by read: (@escaping @Sendable (LiveSettings?) -> Void) -> Void) {
@@ -215,7 +215,7 @@ package final class SharedState: Sendable {
         }
     }
 
-    /// When these were read; nil where nobody connects by TLS.
+    /// The time at which the certificates were read; nil without a TLS listener.
     var certificatesReadAt: Instant? { access.withLock { $0.certificates == nil ? nil : $0.certificatesReadAt } }
 
     /// Applies a new users file, and disconnects the clients that it no longer admits.
@@ -405,7 +405,7 @@ final class CounterSlot: Sendable {
         latencies.withLock { $0 = metrics }
     }
 
-    /// At most a second old.
+    /// The result is at most a second old.
     func loadLatencies() -> Latencies { latencies.withLock { $0 } }
 
     func store(_ batch: RequestSamples) {

@@ -182,7 +182,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         clock.pointee.check(hasTicked ? SystemClock.read() : loop.now, setting)
         noteStall()
         guard clock.pointee.suspectsPause else { return }
-        // It looks the same if the thread was preempted between the two clocks.
+        // A preemption between the two clock readings looks like a step, so they are read again.
         clock.pointee.check(SystemClock.read(), setting)
         noteStall()
         if clock.pointee.suspectsPause { shared.control.waker.wake() }

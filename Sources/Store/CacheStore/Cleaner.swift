@@ -17,9 +17,10 @@ struct Cleaner: ~Copyable {
     static let passedPerByte = 3
     /// How many records a write may consider for eviction without freeing a segment, before read items are evicted too.
     static let examinedMax = 4096
-    /// With `prefersCompaction`, a segment is compacted if so many hundredths of it are gaps.
+    /// With `prefersCompaction`, a segment is compacted if this percentage of it is gaps.
     private static let resyncGapPercent = 6
-    /// After so many records without a free segment, a write no longer compresses or keeps items that the disk does not take.
+    /// After this many records without a free segment, a write no longer compresses or keeps items that the disk does
+    /// not take.
     static let effortMax = 4 * examinedMax
     /// Records that are looked up together, so that their cache misses overlap.
     private static let batchMax = 16
@@ -28,21 +29,22 @@ struct Cleaner: ~Copyable {
     private enum Purpose {
         /// The segment has expired. Items whose expiry was extended are moved.
         case expired
-        /// It is sparse: live items move, and keep their frequency.
+        /// The segment is sparse: live items move, and keep their frequency.
         case compact
         /// The same for a segment of plain values that shrink.
         case compress
         /// S3-FIFO: what was read moves to the main pool, and the rest leaves.
         case evict
-        /// Its items go to the disk if they can, and stay otherwise.
+        /// The segment's items move to the disk if they can, and stay in memory otherwise.
         case demote
     }
 
-    /// The cleaning of one segment, which goes on over several calls.
+    /// The cleaning of one segment, which spans several calls.
     private struct Victim {
         let segment: UInt32
         let purpose: Purpose
-        /// It is of the main pool, and cleaned only so that the small pool grows. That never costs a read item.
+        /// The segment belongs to the main pool, and cleaned only so that the small pool grows. That never costs a read
+        /// item.
         var isOptional = false
         /// Values below this length stay, because the disk does not take them and others can make the room.
         var keptBytesBelow = 0
@@ -285,7 +287,7 @@ struct Cleaner: ~Copyable {
         return oldest == SegmentTable.none ? nil : Victim(segment: oldest, purpose: .evict)
     }
 
-    /// What was stored while there was room is at the old end of its pool.
+    /// Items that were stored while there was room are at the old end of their pool.
     private func chooseCompressible(_ items: inout ItemTable) -> Victim? {
         guard items.compressor.mode != .off, items.segments.freeCount > 0 else { return nil }
         let (small, main) = (items.segments.small.oldest, items.segments.main.oldest)
@@ -455,7 +457,7 @@ struct Cleaner: ~Copyable {
         slot.pointee = Slot.moved(before, kind: pool, frequency: frequency, location: location)
     }
 
-    /// A chunk stays as long as its item does. If the item goes, all of it goes.
+    /// A chunk is kept as long as its item. Evicting the item removes all of its chunks.
     private mutating func cleanChunk(
         _ work: Work,
         _ purpose: Purpose,

@@ -41,6 +41,6 @@ enum DecimalNumber {
         return count
     }
 
-    /// What C calls white space.
+    /// Whether C's `isspace` accepts the byte.
     private static func isBlank(_ byte: UInt8) -> Bool { byte == 32 || (9...13).contains(byte) }
 }

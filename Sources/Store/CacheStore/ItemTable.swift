@@ -4,11 +4,11 @@ import Glibc
 /// A shard's items on disk.
 struct StubCounts: Sendable {
     var count = 0
-    /// Of the stubs in the segments, and of their records in the file.
+    /// The bytes of the stubs in the segments, and of their records in the file.
     var bytes = 0
     var diskBytes = 0
 
-    /// What the stubs take together with their slots, in an index that is three quarters full.
+    /// The bytes of the stubs and their slots, in an index that is three quarters full.
     var indexBytes: Int { bytes + count * 11 }
 }
 
@@ -25,7 +25,7 @@ struct ItemTable: ~Copyable {
     var open: OpenSegments
     var compressor: Compressor
     private let source = UnsafeMutablePointer<ValueSource>.allocate(capacity: 1)
-    /// Only the counters of events are kept in it.
+    /// Only the event counters of this value are maintained.
     var counters = StoreStatistics()
     /// The count includes the items on disk, and the bytes do not.
     private(set) var itemCount = 0
@@ -36,7 +36,7 @@ struct ItemTable: ~Copyable {
     var countsStubs = true
     private(set) var tombstoneCount = 0
     private(set) var tombstoneBytes = 0
-    /// What each tenant has; see `StoredKey`.
+    /// The usage of each tenant; see `StoredKey`.
     private(set) var shares: [UInt32: TenantShare]
 
     init(
@@ -188,7 +188,7 @@ struct ItemTable: ~Copyable {
         )
     }
 
-    /// What an item takes in the segments, its chunks included.
+    /// The bytes that an item takes in the segments, its chunks included.
     func bytes(of record: Record) -> Int {
         var bytes = record.byteCount
         if record.isChunked {

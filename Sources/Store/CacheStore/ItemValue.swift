@@ -1,7 +1,7 @@
 public import ClusterCore
 import Glibc
 
-/// What it takes to read a shard's values that are in chunks or compressed.
+/// The context that is needed to read a shard's values that are in chunks or compressed.
 struct ValueSource {
     var addresses: SegmentAddresses
     let chunkBytes: Int
@@ -11,7 +11,7 @@ struct ValueSource {
 
 /// A borrowed view of a value: contiguous bytes, or a shard's record that is chunked or compressed.
 public struct ItemValue {
-    /// In bytes, without compression.
+    /// The value's length in bytes, without compression.
     public let count: Int
     /// The bytes, or with `source` the record; nil if they are elsewhere.
     private let start: UnsafeRawPointer?

@@ -18,11 +18,11 @@ public struct ItemView {
     public var hash: UInt64
     /// The record's first eight bytes before this read. For an item from outside the shard, only its meta flags.
     @usableFromInline let head: UInt64
-    /// Where the meta flags begin in it, and in a record's first word.
+    /// The bit position of the meta flags, here and in a record's first word.
     @usableFromInline static var metaFlagsShift: UInt64 { 27 }
-    /// How often the item was read of late, 0 to 3: what eviction goes by. An item of the main pool has 1 at least.
+    /// How often the item was read recently, 0 to 3; eviction decides by it. An item of the main pool has at least 1.
     public var frequency: UInt8
-    /// Says that the key was deleted at `version`.
+    /// A tombstone records that the key was deleted at `version`.
     public var isTombstone: Bool
 
     public init(
@@ -76,7 +76,7 @@ public struct ItemView {
         self.isTombstone = isTombstone
     }
 
-    /// What a stub says of its item; see `isOnDisk`.
+    /// Describes an item from its stub alone; see `isOnDisk`.
     init(_ stub: Stub.Fields, frequency: UInt8) {
         self.init(
             key: UnsafeRawBufferPointer(start: nil, count: 0),
@@ -92,7 +92,8 @@ public struct ItemView {
         )
     }
 
-    /// Only the hash, version, expiry, frequency and tenant are known. `value.count` is a bound on key and value together.
+    /// If true, only the hash, version, expiry, frequency and tenant are known. `value.count` is a bound on key and
+    /// value together.
     public var isOnDisk: Bool { UInt32(truncatingIfNeeded: head) & Stub.bit != 0 }
 
     /// See `StoredKey`.

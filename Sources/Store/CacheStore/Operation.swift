@@ -27,7 +27,7 @@ public struct Operation {
     public var key: UnsafeRawBufferPointer
     /// The value to store, append or prepend.
     public var value: UnsafeRawBufferPointer
-    /// For set, add, replace and compareAndSet, and where `parameters` create or empty an item.
+    /// The client flags for set, add, replace and compareAndSet, and where `parameters` create or empty an item.
     public var flags: UInt32
     /// Absolute Unix seconds, 0 never; for set, add, replace, compareAndSet, touch and getAndTouch, and where `parameters`
     /// touch.
@@ -36,7 +36,7 @@ public struct Operation {
     public var isExpired: Bool
     /// The CAS unique that compareAndSet demands, and every other operation whose `parameters` compare; 0 matches nothing.
     public var unique: UInt64
-    /// By how much increment and decrement change the number.
+    /// The amount by which increment and decrement change the number.
     public var delta: UInt64
     /// Further options and arguments. Their expiry times are ignored in favour of the next two fields.
     public var parameters: OperationParameters

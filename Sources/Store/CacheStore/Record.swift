@@ -113,7 +113,7 @@ struct Record {
         MetaFlags(rawValue: UInt8(truncatingIfNeeded: (word & metaFlagsMask) &>> metaFlagsShift))
     }
 
-    /// Meta flags as they stand in a first word.
+    /// Meta flags in their position in a record's first word.
     @inline(__always)
     static func bits(_ metaFlags: MetaFlags) -> UInt32 { UInt32(metaFlags.rawValue) &<< metaFlagsShift & metaFlagsMask }
 
@@ -176,7 +176,7 @@ struct Record {
     @inline(__always)
     var valueBytes: Int { isPlain ? bodyBytes : isChunked ? chunkedBytes : CompressedBlock(body).plainBytes }
 
-    /// What an item would take as one plain record.
+    /// The size of the item as one uncompressed record.
     @inline(__always)
     var plainByteCount: Int { byteCount &- bodyBytes &+ valueBytes }
 
@@ -186,7 +186,7 @@ struct Record {
         word = word & ~Self.lengthMask | UInt32(block.bytes.count) | Self.compressedBit
     }
 
-    /// What the record takes in its segment, in bytes.
+    /// The record's size in its segment, in bytes.
     @inline(__always)
     var byteCount: Int {
         switch kind {
@@ -297,7 +297,7 @@ struct Record {
     }
 }
 
-/// What goes into an item or tombstone; the body in two parts.
+/// The content of a new item or tombstone. The body has two parts.
 struct RecordDraft {
     var key: UnsafeRawBufferPointer
     var first: UnsafeRawBufferPointer

@@ -7,7 +7,7 @@ extension Shard {
         /// This shard does not have that version.
         case absent
         case evicted
-        /// It was read here, so it stays, as if the cleaner had reached it.
+        /// The item was read here, so it stays, as if the cleaner had reached it.
         case kept
     }
 

@@ -1,6 +1,6 @@
 public import ClusterCore
 
-// What reports on the use of memory need. None of it counts as an access.
+// Sampling for the reports on memory use. It never counts as an access.
 extension Shard {
     /// Visits a random subset of a slice's live items, with the bytes that each takes in memory or on disk.
     ///

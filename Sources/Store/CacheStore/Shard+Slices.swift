@@ -1,6 +1,6 @@
 public import ClusterCore
 
-// What concerns a slice as a whole.
+// Operations on a whole slice.
 extension Shard {
     /// Visits the items and tombstones of a slice in the order of their hashes, from a cursor: 0, or what an earlier
     /// call returned. Skips expired and flushed ones, counts no access.
@@ -46,7 +46,8 @@ extension Shard {
         items.rows.flush(row(slice), version: version)
     }
 
-    /// At that time everything in the slice with a version of at most T << 16 dies; 0 cancels, a newer call replaces.
+    /// Schedules a flush at `time` of the slice's items with a version of at most `time << 16`; 0 cancels, a newer call
+    /// replaces.
     ///
     /// - Parameter deadline: an earlier time at which those versions die instead.
     public mutating func scheduleFlush(slice: Int, atUnixMilliseconds time: UInt64, deadline: UInt64 = .max) {

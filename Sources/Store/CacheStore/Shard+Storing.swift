@@ -2,7 +2,7 @@ import ClusterCore
 import Glibc
 
 extension Shard {
-    /// What goes into an item; the value in two parts. Neither may lie in this shard.
+    /// The content of a new item. The value has two parts, and neither may point into this shard.
     struct Content {
         var hash: UInt64
         var key: UnsafeRawBufferPointer
@@ -15,9 +15,9 @@ extension Shard {
         var metaFlags: MetaFlags = []
         /// The item counts as read already.
         var isFetched = false
-        /// Where a new item begins, unless its key is a ghost.
+        /// The pool of a new item, unless its key is a ghost.
         var pool = Slot.Kind.small
-        /// It is compressed even if the shard has room.
+        /// If true, the value is compressed even if the shard has room.
         var wasCompressed = false
 
         var valueBytes: Int { first.count &+ second.count }
@@ -116,7 +116,7 @@ extension Shard {
         // Making room may have moved or evicted the old item.
         let slot = items.locate(hash, draft.key)
         if slot == nil, items.index.isFull(hash) { return false }
-        // Only now, because making room compresses too.
+        // The value is compressed only now, because making room compresses too.
         if compresses, let block = compress(0..<(draft.first.count + draft.second.count), of: draft, growth: growth) {
             (draft.first, draft.second) = (block.bytes, UnsafeRawBufferPointer(start: nil, count: 0))
             (draft.isCompressed, bytes) = (true, draft.byteCount)

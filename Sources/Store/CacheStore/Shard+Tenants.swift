@@ -1,6 +1,6 @@
 public import ClusterCore
 
-/// What the items of one tenant take.
+/// The usage of one tenant.
 public struct TenantShare: Counts, Hashable {
     /// Live items, those that expired or were flushed but are not yet swept included.
     public var items = 0
@@ -10,9 +10,9 @@ public struct TenantShare: Counts, Hashable {
     public init() {}
 }
 
-// What concerns the items of one tenant; see `StoredKey`.
+// Operations on the items of one tenant; see `StoredKey`.
 extension Shard {
-    /// What each tenant has here; those without items are left out.
+    /// The usage of each tenant that has items in this shard.
     public var tenantShares: [UInt32: TenantShare] { items.shares }
 
     /// Removes a tenant's items from a slice without tombstones. Tenant 0 stands for items without a tenant. `version`

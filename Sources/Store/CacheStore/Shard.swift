@@ -37,7 +37,7 @@ public import ClusterCore
 
 /// A part of the store: all items of a contiguous range of slices.
 ///
-/// Not thread-safe; whoever shares it locks around it. Slices outside its range are a fault of the caller.
+/// Not thread-safe; callers that share it need a lock. Slices outside its range are a fault of the caller.
 public struct Shard: ~Copyable {
     private let inPlace = InPlace()
     /// The slices that the shard holds.

@@ -10,7 +10,7 @@ struct SliceRows {
     private(set) var highestFlush: UInt64 = 0
     /// How many rows have `isSweepPending`.
     private(set) var sweepsPending = 0
-    /// Where the sweep goes on: a slice by its index, and a cursor in it.
+    /// The position of the sweep: a slice by its index, and a cursor in it.
     private var sweepIndex = 0
     private(set) var sweepCursor: UInt64 = 0
 
@@ -56,7 +56,7 @@ struct SliceRows {
         row.pointee.newest = max(row.pointee.newest, version)
         highestFlush = max(highestFlush, version)
         if row.pointee.count == 0, row.pointee.tombstones == 0 { return }
-        // What the sweep has passed in this slice must be passed again.
+        // The sweep must revisit the part of this slice that it has passed.
         if row == rows + sweepIndex { sweepCursor = 0 }
         if !row.pointee.isSweepPending {
             row.pointee.isSweepPending = true
@@ -97,7 +97,7 @@ struct SliceRows {
         return slices.lowerBound + sweepIndex
     }
 
-    /// That slice is swept up to a cursor, or to its end.
+    /// Records that the current slice is swept up to a cursor, or to its end if that is nil.
     mutating func noteSwept(to cursor: UInt64?) {
         sweepCursor = cursor ?? 0
         guard cursor == nil else { return }

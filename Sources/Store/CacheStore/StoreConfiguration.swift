@@ -107,7 +107,7 @@ public struct StoreConfiguration: Sendable, Hashable {
 
 /// Settings of a store that cannot work together.
 public struct StoreConfigurationError: Error, Hashable, CustomStringConvertible {
-    /// What was set, and what it contradicts.
+    /// Names the setting and what it conflicts with.
     public var message: String
 
     public var description: String { message }

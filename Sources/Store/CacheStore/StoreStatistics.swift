@@ -6,7 +6,7 @@ public struct StoreStatistics: Counts, Hashable {
     public var items = 0
     /// Bytes that these items take in the segments, without stubs.
     public var bytes = 0
-    /// Those of the items that are on disk, the bytes of their records there, and of their stubs in the segments.
+    /// The items that are on disk, the bytes of their records there, and of their stubs in the segments.
     public var diskItems = 0
     public var diskBytes = 0
     public var stubBytes = 0
@@ -25,15 +25,15 @@ public struct StoreStatistics: Counts, Hashable {
     public var totalItems: UInt64 = 0
     /// Live items dropped for want of memory.
     public var evictions: UInt64 = 0
-    /// Those of them that nobody had read.
+    /// Evicted items that were never read.
     public var evictedUnfetched: UInt64 = 0
     /// Evicted items by how long ago they had been written: up to each of `evictedAgeBounds`, those of lower ones included.
     public var evictedAges = SIMD8<UInt64>.zero
-    /// Their ages together.
+    /// The sum of the evicted items' ages.
     public var evictedMilliseconds: UInt64 = 0
     /// Expired items whose memory was taken back.
     public var reclaimed: UInt64 = 0
-    /// Those of them that nobody had read.
+    /// Expired items that were never read.
     public var expiredUnfetched: UInt64 = 0
     /// Flushed items whose memory was taken back.
     public var flushed: UInt64 = 0
@@ -50,7 +50,7 @@ public struct StoreStatistics: Counts, Hashable {
     public var promotions: UInt64 = 0
     /// Reads that were answered from a disk record.
     public var diskHits: UInt64 = 0
-    /// Those of `evictions` that were on disk.
+    /// The part of `evictions` that was on disk.
     public var diskEvictions: UInt64 = 0
     /// Items whose record was damaged.
     public var unreadableItems: UInt64 = 0

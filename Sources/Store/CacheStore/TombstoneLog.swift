@@ -1,8 +1,8 @@
 import ClusterCore
 
-/// Decides when a shard's tombstones go. They lie in segments of their own, in the order of the deletes.
+/// Decides when a shard's tombstones are dropped. They have segments of their own, in the order of the deletes.
 ///
-/// A tombstone that goes while it is still needed raises the floor of its slice.
+/// Dropping a tombstone that is still needed raises the floor of its slice.
 struct TombstoneLog {
     private let secondsMin: UInt32
     private let secondsMax: UInt32
@@ -18,7 +18,7 @@ struct TombstoneLog {
         evenSegmentCount = pool.evenShare
     }
 
-    /// What a tombstone has in place of an expiry time.
+    /// The timestamp that a tombstone stores in place of an expiry time.
     static func stamp(_ now: Now) -> UInt32 { UInt32(truncatingIfNeeded: now.instant.nanoseconds / 1_000_000_000) }
 
     static func raiseFloor(of hash: UInt64, to version: UInt64, _ items: inout ItemTable) {

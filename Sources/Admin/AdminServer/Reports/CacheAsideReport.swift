@@ -1,6 +1,6 @@
 /// The cache-aside settings that the cluster has adopted.
 package struct CacheAsideStatus: Codable, Hashable, Sendable {
-    /// The protected ones, sorted; `*` stands for all keys.
+    /// The protected prefixes, sorted; `*` stands for all keys.
     package var prefixes: [String]
     @Reported package var waitMilliseconds: UInt64
     @Reported package var windowMilliseconds: UInt64
@@ -18,7 +18,7 @@ package struct CacheAsideStatus: Codable, Hashable, Sendable {
 /// What cache-aside did for the keys of one configured prefix, at their primaries, since those started.
 package struct CacheAsideReport: Codable, Hashable, Sendable {
     package var prefix: String
-    /// Its misses and writes.
+    /// The prefix's misses and writes.
     @Reported package var matches: UInt64 = 0
     /// Refills that were stored, and those of them that were stored for at most a second.
     @Reported package var refills: UInt64 = 0

@@ -184,11 +184,11 @@ package struct SliceCounts: Codable, Hashable, Sendable {
     package var total: Int
     /// Served by the preferred primary, with all replicas in sync.
     package var settled: Int
-    /// On their way to another primary or successor.
+    /// Slices that are moving to another primary or successor.
     package var moving: Int
-    /// With fewer replicas in sync than desired.
+    /// Slices with fewer replicas in sync than desired.
     package var short: Int
-    /// Without a primary.
+    /// Slices without a primary.
     package var unavailable: Int
 
     package init(total: Int, settled: Int, moving: Int, short: Int, unavailable: Int) {
@@ -230,15 +230,15 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     @Reported package var generation: UInt64
     package var lifecycle: Lifecycle
     package var liveness: Liveness
-    /// It came back after it was marked down, and stays out of the ring for a while.
+    /// The member came back after it was marked down, and stays out of the ring for a while.
     @Reported package var damped: Bool
-    /// Its disk does not keep the cluster log any more: it does not vote before it is started again.
+    /// The member's disk no longer stores the cluster log, so it does not vote until it is restarted.
     @Reported package var diskFailed: Bool
-    /// Where its clients connect, `ADDRESS:PORT`.
+    /// The address for clients, `ADDRESS:PORT`.
     @Reported package var client: String
-    /// Where other nodes connect.
+    /// The address for other nodes.
     @Reported package var cluster: String
-    /// Where its admin port is.
+    /// The address of the admin port.
     @Reported package var admin: String
     @Reported package var zone: String
     /// Relative to others; 1.0 is the default.
@@ -247,7 +247,7 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     @Reported package var primaries: Int
     /// Slices that it stores, as primary or as replica.
     @Reported package var copies: Int
-    /// In memory and on disk.
+    /// The items in memory and on disk.
     @Reported package var items: Int
     /// Bytes of memory in use.
     @Reported package var bytes: Int
@@ -331,7 +331,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var total: Int
     /// Bytes moved.
     @Reported package var bytes: Int
-    /// What blocks it, or why it failed; otherwise nil.
+    /// What blocks the task, or why it failed; otherwise nil.
     package var blocked: String?
     /// The operator, address and node that started the task. Older nodes omit this field and the following ones.
     package var by: String?
@@ -339,9 +339,10 @@ package struct TaskReport: Codable, Hashable, Sendable {
     package var startedUnixMilliseconds: UInt64?
     /// Nil while it runs.
     package var endedUnixMilliseconds: UInt64?
-    /// Since its start.
+    /// The average rate since the task started.
     package var bytesPerSecond: Int?
-    /// At its pace so far; nil before anything has moved, while it is blocked, and once it has ended.
+    /// An estimate from the task's rate so far; nil before anything has moved, while it is blocked, and once it has
+    /// ended.
     package var secondsLeft: Int?
     /// What a running restart is doing, in words.
     package var step: String?

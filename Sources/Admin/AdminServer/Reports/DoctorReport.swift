@@ -25,9 +25,9 @@ package struct DoctorReport: Codable, Hashable, Sendable {
         package var udpBack: Reachability
         package var tcpOut: Reachability
         package var tcpBack: Reachability
-        /// By how many milliseconds its wall clock is ahead; nil if it has not reported that.
+        /// The lead of the member's wall clock in milliseconds; nil if it has not reported its time.
         package var clock: Int?
-        /// Whether it has the settings that should be equal on all nodes; nil if it has not reported them.
+        /// Whether the member has the settings that should be equal on all nodes; nil if it has not reported them.
         package var settings: Bool?
 
         package init(

@@ -21,11 +21,11 @@ package struct KeyReport: Codable, Hashable, Sendable {
     /// An item or a tombstone.
     package struct Item: Codable, Hashable, Sendable {
         package var version: HexHash
-        /// When it was written, by its version.
+        /// The time of the write, derived from the item's version.
         package var unixMilliseconds: UInt64
-        /// It is a tombstone.
+        /// The item is a tombstone.
         @Reported package var deleted: Bool
-        /// Of the value.
+        /// The size of the value.
         package var bytes: Int
         package var flags: UInt32
         /// Seconds until it expires; nil: never.
@@ -48,7 +48,7 @@ package struct KeyReport: Codable, Hashable, Sendable {
         package var name: String
         /// The cluster log lists it as in sync: it has every acknowledged write, unless it has evicted the item.
         package var inSync: Bool
-        /// It did not respond in time.
+        /// The node did not respond in time.
         @Reported package var silent: Bool
         /// Nil if it has no item, or did not respond.
         package var item: Item?

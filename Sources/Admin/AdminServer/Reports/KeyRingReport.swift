@@ -4,7 +4,7 @@ package struct KeyRingReport: Codable, Hashable, Sendable {
         package var name: String
         /// Alive or suspect. A member that is down cannot receive key changes.
         package var living: Bool
-        /// Its keys, the active one first; nil if it has not reported them since this node started.
+        /// The member's keys, the active one first; nil if it has not reported them since this node started.
         package var keys: [String]?
 
         package init(name: String, living: Bool, keys: [String]?) {

@@ -9,7 +9,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
         package var tenant: String?
         package var items = 0.0
         package var bytes = 0.0
-        /// Not read since they were stored.
+        /// Items that have not been read since they were stored.
         package var unreadItems = 0.0
         package var unreadBytes = 0.0
         /// Per second, in the last minute.
@@ -18,7 +18,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
 
         package init(name: String, tenant: String? = nil) { (self.name, self.tenant) = (name, tenant) }
 
-        /// Only the requests.
+        /// A row with only the request counts.
         package init(_ traffic: TrafficReport.Row) {
             (name, tenant, reads, hits) = (traffic.name, traffic.tenant, traffic.reads, traffic.hits)
         }
@@ -31,7 +31,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
             return sum
         }
 
-        /// Also rounds. Requests are counted where they arrive, not by slice, so they are not scaled.
+        /// Scales and rounds the row. Requests are counted where they arrive, not by slice, so they are not scaled.
         fileprivate func scaled(by factor: Double) -> Row {
             var row = self
             (row.items, row.unreadItems) = ((factor * items).rounded(), (factor * unreadItems).rounded())
@@ -51,7 +51,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
 
     /// The limits of the stores together, which also hold the replicas.
     package var memoryBytes = 0.0
-    /// That the reporting nodes serve.
+    /// The slices that the reporting nodes serve.
     package var slices = 0
     package var sampledItems = 0
     /// Live members that did not report.

@@ -57,7 +57,7 @@ package struct ObservationReport: Codable, Hashable, Sendable {
         summarize(bounds: bounds)
     }
 
-    /// Its misses and writes.
+    /// The prefix's misses and writes.
     package var matches: UInt64 { misses &+ refills &+ updates &+ adds &+ increments &+ deletes }
 
     /// - Parameter bounds: those of `refillCounts`, in microseconds.

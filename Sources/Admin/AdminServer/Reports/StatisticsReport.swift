@@ -27,7 +27,7 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         package var name: String
         /// How long writes waited for this member when it was their slowest replica, in the buckets of `bounds`.
         @Reported package var waits: [UInt64]
-        /// Of slices that the member resynced from this node.
+        /// The bytes of slices that the member resynced from this node.
         @Reported package var sentBytes: UInt64
 
         package init(name: String, waits: [UInt64], sentBytes: UInt64) {
@@ -43,7 +43,7 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         package var hits: UInt64 = 0
         package var misses: UInt64 = 0
         package var writes: UInt64 = 0
-        /// Of values that their near caches had; nil from older nodes.
+        /// The bytes of values that the gateways' near caches had; nil from older nodes.
         package var savedBytes: UInt64?
         /// As reported by the gateways that follow this node, whichever node executed them: failures, and all requests in
         /// the buckets of `bounds`.
@@ -123,7 +123,7 @@ package struct Rates: Codable, Hashable, Sendable {
     package var evictions = 0.0
     /// Cores that were busy.
     package var processor = 0.0
-    /// Of the gets, 0 to 1; nil where there were none.
+    /// The share of the gets that hit, 0 to 1; nil if there were none.
     package var hitRatio: Double?
     /// The bucket bound of the 99th percentile latency in microseconds, capped at the last bound. For several nodes,
     /// the highest. Nil without requests.
@@ -176,7 +176,7 @@ package struct Rates: Codable, Hashable, Sendable {
         shorten()
     }
 
-    /// Of several nodes together; nil where there is none.
+    /// Adds up the rates of several nodes; nil if there are none.
     package init?(sum parts: [Rates]) {
         if parts.isEmpty { return nil }
         func mean(_ value: (Rates) -> Double?, by weight: (Rates) -> Double) -> Double? {
@@ -221,7 +221,7 @@ extension Double {
 /// The last hour, a sample each ten seconds: the answer to `GET /v1/history`.
 package struct HistoryReport: Codable, Hashable, Sendable {
     package struct Sample: Codable, Hashable, Sendable {
-        /// When it ended; a multiple of the interval.
+        /// The end of the sample; a multiple of the interval.
         package var unixSeconds: UInt64
         package var rates: Rates
         /// How many members were alive then, and how many reported this sample. Fewer report if one has since restarted
@@ -249,7 +249,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
         self.samples = samples
     }
 
-    /// Of several nodes together.
+    /// Adds up the histories of several nodes.
     package init(node: String, sum parts: [HistoryReport]) {
         self.node = node
         samples = Dictionary(grouping: parts.flatMap(\.samples), by: \.unixSeconds).map { seconds, samples in
@@ -266,7 +266,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
 package struct OverviewReport: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
         package var name: String
-        /// It has not answered within 300 ms: its statistics are its last ones, if there are any.
+        /// The node has not answered within 300 ms: its statistics are its last ones, if there are any.
         @Reported package var silent: Bool
         /// How old those are; nil where it is not silent, or has never answered.
         package var ageMilliseconds: UInt64?

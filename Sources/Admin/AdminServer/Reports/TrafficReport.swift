@@ -11,7 +11,7 @@ package struct TrafficReport: Codable, Hashable, Sendable {
         package var writes: Double
         /// Reads that found an item.
         package var hits: Double
-        /// Of values, read and written.
+        /// The bytes of the values read and written.
         package var bytes: Double
 
         package init(
@@ -62,7 +62,7 @@ package struct TrafficReport: Codable, Hashable, Sendable {
         self.tenants = tenants
     }
 
-    /// Of several nodes together, sorted, and cut to these lengths.
+    /// Adds up the reports of several nodes, sorts the lists, and cuts them to these lengths.
     package init(sum parts: [TrafficReport], hotKeysMax: Int = hotKeysMax, rowsMax: Int = rowsMax) {
         let keys = Self.sum(parts.flatMap(\.hotKeys))
         let most =

@@ -181,7 +181,7 @@ struct BridgeCommand: ParsableCommand {
         }
     }
 
-    /// Those that have left the phase `old`. If none has, all, so that the first explains why it refuses.
+    /// The bridges that have left the phase `old`. If none has, returns all, so that the first explains why it refuses.
     private static func switched(_ entries: [BridgeList.Entry]) -> [BridgeList.Entry] {
         let switched = entries.filter { $0.report.phase != "old" }
         return switched.isEmpty ? entries : switched

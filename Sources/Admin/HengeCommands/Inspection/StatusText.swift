@@ -11,7 +11,7 @@ struct StatusText {
     /// Milliseconds since 1970.
     let now: UInt64
     let columns: Int
-    /// Also addresses, zones and weights; the table is whole then, however wide.
+    /// Adds addresses, zones and weights, and never truncates the table.
     var isWide = false
 
     /// The health, a line for each member, the slices and the tasks. If rows run out, members that are up are omitted.
@@ -170,7 +170,7 @@ struct StatusText {
         return up == 1 ? "1 node up" : "\(up) nodes up"
     }
 
-    /// With a star for the node that answers.
+    /// The member's name, with a star for the node that answers.
     static func name(_ member: MemberStatus, in status: ClusterStatus) -> String {
         member.name + (member.name == status.node ? " *" : "")
     }
@@ -201,7 +201,7 @@ struct StatusText {
 }
 
 extension MemberStatus {
-    /// Whether it has joined, is alive, and is neither leaving nor stopped.
+    /// Whether the member has joined, is alive, and is neither leaving nor stopped.
     var isUp: Bool { lifecycle == .up && liveness == .alive && stopped != true }
 
     var isImpaired: Bool { impairment != nil || diskTier?.isImpaired == true }

@@ -23,10 +23,10 @@ struct StatusWait {
     static let reportMilliseconds = 1000
 
     var goal: Goal
-    /// So many members must be up at least.
+    /// The minimum number of members that must be up.
     var nodes = 0
 
-    /// Nil where the waiting is over.
+    /// Returns what is still missing; nil once the wait is over.
     func want(_ status: ClusterStatus) -> Want? {
         guard status.ready else {
             return Want(what: "\(status.node) to be ready", detail: status.health?.sentence ?? "the node is not ready")

@@ -32,7 +32,7 @@ enum TaskText {
         return parts.compactMap { $0 }.joined(separator: "  ")
     }
 
-    /// Its progress; or its result and when it ended, so that an old task is not mistaken for a new one.
+    /// The task's progress; or its result and when it ended, so that an old task is not mistaken for a new one.
     static func state(_ task: TaskReport, now: UInt64) -> String {
         let ended = task.endedUnixMilliseconds.map { " " + CompactText.ago($0, now: now) } ?? ""
         let parts = [
@@ -94,7 +94,7 @@ enum TaskText {
         task.secondsLeft.map { CompactText.span(seconds: $0) + " left" }
     }
 
-    /// What holds it up, or why it failed.
+    /// What blocks the task, or why it failed.
     private static func obstacle(_ task: TaskReport) -> String? {
         task.blocked.map { task.state == .running ? "BLOCKED \($0)" : $0 }
     }

@@ -164,7 +164,7 @@ struct Undrain: ContextCommand {
     }
 }
 
-/// Says on Ctrl-C that the task goes on.
+/// Prints on Ctrl-C that the task continues.
 private enum InterruptNotice {
     static func install() {
         _ = signal(SIGINT) { _ in

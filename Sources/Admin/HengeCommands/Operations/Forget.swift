@@ -2,7 +2,7 @@ import Accounts
 import AdminServer
 import ArgumentParser
 
-/// Has the cluster forget a member that is down.
+/// Makes the cluster forget a member that is down.
 struct Forget: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "forget",

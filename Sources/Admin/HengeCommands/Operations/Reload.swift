@@ -1,7 +1,7 @@
 import AdminServer
 import ArgumentParser
 
-/// Has a node read its settings again.
+/// Makes a node read its settings again.
 struct Reload: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "reload",

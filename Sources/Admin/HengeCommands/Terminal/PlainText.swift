@@ -31,12 +31,12 @@ enum PlainText {
         text + String(repeating: " ", count: max(0, columns - width(text)))
     }
 
-    /// With `…` in the place of its end, where it is too long.
+    /// Replaces the end of a text that is too long with `…`.
     static func cut(_ text: String, to columns: Int) -> String {
         width(text) <= columns ? text : String(first(text, columns: columns - 1)) + "…"
     }
 
-    /// With `…` in the place of its middle, where it is too long: names and keys differ at either end.
+    /// Replaces the middle of a name that is too long with `…`, because names and keys differ at either end.
     static func shortened(_ name: String, to columns: Int) -> String {
         if width(name) <= columns { return name }
         let end = first(name.reversed(), columns: columns / 2).reversed()

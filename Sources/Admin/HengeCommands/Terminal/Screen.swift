@@ -28,7 +28,7 @@ extension Screen {
     /// The terminal of this process.
     static let process = Screen(begin: take, end: restore, keys: readKeys)
 
-    /// Of the terminal at standard output.
+    /// The size of the terminal at standard output.
     static func processSize() -> Size {
         var size = winsize()
         guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0, size.ws_row > 0 else {

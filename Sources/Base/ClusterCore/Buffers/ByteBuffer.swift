@@ -80,7 +80,7 @@ public struct ByteBuffer: ~Copyable {
         used -= prefix
     }
 
-    /// Makes room for `additional` more bytes and returns where they go; `commit` says how many came.
+    /// Makes room for `additional` more bytes and returns that space; pass the number written to `commit`.
     @inlinable @inline(__always)
     public mutating func reserve(_ additional: Int) -> UnsafeMutableRawBufferPointer {
         if capacity &- count < additional { grow(additional) }

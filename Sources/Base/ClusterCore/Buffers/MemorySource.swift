@@ -8,7 +8,7 @@ public protocol MemorySource: Sendable {
     func release(_ region: UnsafeMutableRawBufferPointer)
     /// Frees some of a checkpoint's arena beyond `byteCount`, which is never used again. Returns whether all of it is free.
     func trim(to byteCount: Int) -> Bool
-    /// For tables that no other process continues.
+    /// The memory for tables that the next process does not inherit.
     var privateMemory: any MemorySource { get }
 }
 

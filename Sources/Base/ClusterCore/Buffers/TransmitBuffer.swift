@@ -7,7 +7,7 @@ public struct TransmitBuffer: ~Copyable {
     /// less costs an allocation for each large reply.
     public static let idleBytesMax = 64 * 1024
 
-    /// Where to append. Its first bytes may have been sent already; whoever truncates goes no lower than `sentBytes`.
+    /// The buffer to append to. Its first bytes may have been sent already, so never truncate it below `sentBytes`.
     public var buffer: ByteBuffer
     /// How many bytes of `buffer` have been sent.
     @usableFromInline var sent = 0
@@ -71,7 +71,7 @@ public struct BufferPool: ~Copyable {
     public static let bufferBytesMax = 256 * 1024
     /// The most bytes of unused buffers that any pool keeps; more go back to the allocator.
     public static let idleBytesMax = 8 * 1024 * 1024
-    /// Buffers that nobody uses, at most.
+    /// The maximum number of unused buffers.
     static let idleCountMax = idleBytesMax / bufferBytes
 
     private let idle: UnsafeMutablePointer<ByteBuffer>

@@ -12,7 +12,7 @@ package struct ClusterRules: RuleSet {
     package var mergesNeedSeeds = true
     /// A gateway takes another cluster from its seeds only, not from an address that it remembers.
     package var gatewaysSwitchBySeeds = true
-    /// A log that a restore has forked is told from the original.
+    /// A log that a restore has forked is distinguished from the original.
     package var detectsForks = true
     /// A clone of a data directory does not displace the running node.
     package var runningNodeWins = true
@@ -90,9 +90,9 @@ package struct ClusterRules: RuleSet {
     package var quarantineNeedsTolerance = true
     /// A quarantined node is fenced, so that no write waits for it.
     package var fencesQuarantinedNodes = true
-    /// It passes on the leadership of the log.
+    /// A quarantined node passes on the leadership of the log.
     package var quarantinedNodesDoNotLead = true
-    /// It returns when its probes have passed for a while.
+    /// A quarantined node returns when its probes have passed for a while.
     package var quarantinedNodesReturn = true
     /// A slice that only it has, and that it can neither serve nor transfer, restarts empty.
     package var abandonsStuckLastCopies = true

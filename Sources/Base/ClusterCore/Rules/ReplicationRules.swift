@@ -16,13 +16,13 @@ package struct ReplicationRules: RuleSet {
     package var dropsAbandonedWrites = true
     /// An abandoned write stores no value if its key has changed since the client sent it.
     package var checksKeysOfAbandonedWrites = true
-    /// It is executed if its key has not changed.
+    /// An abandoned write is executed if its key has not changed.
     package var keepsWritesOfUnchangedKeys = true
     /// An abandoned `incr` or `decr` with `noreply` counts in any case.
     package var countsQuietIncrements = true
     /// A handoff tells the next primary which keys have changed recently.
     package var handsOffRecentWrites = true
-    /// A checkpoint tells the next process the same.
+    /// A checkpoint tells the next process which keys have changed recently.
     package var checkpointsRecentWrites = true
     /// A forwarded write is overdue before its coordinator reports a timeout.
     package var writesAreOverdueAtTimeout = true
@@ -60,11 +60,12 @@ package struct ReplicationRules: RuleSet {
     package var readsFailOver = true
     /// Such a replica answers only when a quorum of voters has confirmed its log after the read began.
     package var failoverReadsNeedQuorum = true
-    /// It answers only with a version that the other in-sync replicas have too, or have overwritten.
+    /// In a failover, a replica answers only with a version that the other in-sync replicas have too, or have
+    /// overwritten.
     package var failoverReadsCompareReplicas = true
-    /// That holds for a miss too.
+    /// In a failover, a replica compares a miss with the other in-sync replicas too.
     package var failoverReadsCompareMisses = true
-    /// It does not answer with a write that a replica may lack which is being added.
+    /// In a failover, a replica does not answer with a write that a newly added replica may lack.
     package var failoverReadsSkipTentative = true
     /// A replica that keeps sending data is waited for, not removed.
     package var awaitsProgressingReplicas = true
@@ -103,11 +104,11 @@ package struct ReplicationRules: RuleSet {
     package var failsFastInOutages = true
     /// A delete that has failed is kept, and carried out when its slice is served again.
     package var keepsFailedDeletes = true
-    /// Until then, its coordinator serves no other request for that key.
+    /// Until a kept delete is carried out, its coordinator serves no other request for that key.
     package var keptDeletesGoFirst = true
     /// A kept delete removes no item that may have been written after it.
     package var keptDeletesSpareNewerItems = true
-    /// It outdates the refills of its key in any case.
+    /// A kept delete outdates the refills of its key in any case.
     package var keptDeletesOutdateRefills = true
 
     // MARK: The disk tier
@@ -118,11 +119,11 @@ package struct ReplicationRules: RuleSet {
     package var timesOnlyTheDevice = true
     /// Another process's write does not wait for the disk at the primary. It is returned once its item is in memory.
     package var returnsDiskWrites = true
-    /// The other nodes of a slice hear of an item whose record is unreadable.
+    /// The other nodes of a slice are notified of an item whose record is unreadable.
     package var reportsUnreadableItems = true
     /// An item that a disk has lost keeps its stub, and is fetched from another node of its slice.
     package var repairsLostItems = true
-    /// That happens without a request for it, too.
+    /// A lost item is repaired even if no request asks for it.
     package var repairsInBackground = true
     /// An item is not demoted while another key has its hash.
     package var stubsHaveUniqueHashes = true
@@ -147,9 +148,9 @@ package struct ReplicationRules: RuleSet {
 
     /// A validator derives from the item's version, not from its CAS unique.
     package var validatesVersions = true
-    /// It changes with the slice's epoch.
+    /// A validator changes with the slice's epoch.
     package var validatesEpochs = true
-    /// It changes with the primary's id and generation, and so with the cluster.
+    /// A validator changes with the primary's id and generation, and so with the cluster.
     package var validatesPrimaries = true
     /// Only plain reads carry a validator.
     package var validatesPlainReadsOnly = true
@@ -204,7 +205,7 @@ package struct ReplicationRules: RuleSet {
     package var checksTakenMisses = true
     /// A refill lives for at most a second if a `set` was matched by address after its miss.
     package var shortensRacedRefills = true
-    /// That happens to a key once in a window.
+    /// Such a race shortens a key's refill only once in a window.
     package var limitsRacesPerKey = true
     /// The first misses of a connection that always looks twice do not shorten its later refills.
     package var recognizesDoubleChecks = true

@@ -5,11 +5,11 @@ package struct CacheAsideSettings: Hashable, Sendable {
     package static let waitMillisecondsRange: ClosedRange<UInt64> = 0...5000
     package static let windowMillisecondsRange: ClosedRange<UInt64> = 1000...600_000
     package static let holdOffMillisecondsRange: ClosedRange<UInt64> = 0...60_000
-    /// For each list. They bound the size of node reports and the number of time series.
+    /// These limits apply to each list. They bound the size of node reports and the number of time series.
     package static let prefixesMax = 64
     package static let prefixBytesMax = 250
 
-    /// Those of the protected keys, as clients send them, in any tenant.
+    /// The prefixes of the protected keys, as clients send them, in any tenant.
     package var prefixes: [String]
     /// How long a read waits for another client's refill; 0: it does not.
     package var waitMilliseconds: UInt64
@@ -59,8 +59,9 @@ package struct CacheAsideSettings: Hashable, Sendable {
         return holdOffMilliseconds == 0 && exceptions.isEmpty && observed.isEmpty ? .third : .fourth
     }
 
-    /// What a cluster or a gateway of that version can follow. Where exceptions are unknown, a prefix that overlaps one is
-    /// left out, because protection would discard writes of the sessions and locks that the exception is for.
+    /// The settings that a cluster or a gateway of that version can follow. Where exceptions are unknown, a prefix that
+    /// overlaps one is left out, because protection would discard writes of the sessions and locks that the exception
+    /// is for.
     package func limited(to version: ClusterVersion) -> CacheAsideSettings {
         guard version < requiredVersion else { return self }
         guard version >= .third else { return CacheAsideSettings() }
@@ -73,7 +74,7 @@ package struct CacheAsideSettings: Hashable, Sendable {
             .normalized
     }
 
-    /// In the order of their bytes, without duplicates.
+    /// Sorts the prefixes by their bytes, and removes duplicates.
     package static func sorted(_ prefixes: [String]) -> [String] {
         prefixes.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }.reduce(into: []) { distinct, prefix in
             if distinct.last?.utf8.elementsEqual(prefix.utf8) != true { distinct.append(prefix) }
@@ -94,7 +95,7 @@ package struct CacheAsideSettings: Hashable, Sendable {
     }
 }
 
-// In the cluster log, node reports and topology updates. docs/internals/formats.md has the layout.
+// The encoding in the cluster log, node reports and topology updates. docs/internals/formats.md has the layout.
 
 extension CacheAsideSettings {
     /// Set in the count of `prefixes` if the fields of cluster version 4 follow them.
@@ -120,7 +121,7 @@ extension CacheAsideSettings {
         }
     }
 
-    /// Only for settings that are on. Every format leaves them out otherwise.
+    /// Call it only for settings that are on. Every format leaves them out otherwise.
     package func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(UInt16(waitMilliseconds))
         buffer.appendInteger(UInt32(windowMilliseconds))

@@ -32,10 +32,10 @@ package struct ClusterSettings: Hashable, Sendable {
         return settings
     }
 
-    /// What the fixed layout can hold.
+    /// The settings that the fixed layout can hold.
     package var withoutCacheAside: ClusterSettings { with(CacheAsideSettings()) }
 
-    /// What a cluster of that version can follow.
+    /// The settings that a cluster of that version can follow.
     package func limited(to version: ClusterVersion) -> ClusterSettings {
         version >= cacheAside.requiredVersion ? self : with(cacheAside.limited(to: version))
     }

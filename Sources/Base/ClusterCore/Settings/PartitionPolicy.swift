@@ -1,10 +1,10 @@
-/// What happens on the side of a split that has no majority.
+/// What happens on the side of a split that has no quorum.
 package enum PartitionPolicy: String, CaseIterable, Sendable {
     /// `available` until the cluster has had three members, `safe` from then on.
     case auto
     /// The side without a majority serves nothing once its lease ended.
     case safe
-    /// Both sides serve; after the heal one of them goes on.
+    /// Both sides serve; when the partition heals, one of them continues.
     case available
 }
 

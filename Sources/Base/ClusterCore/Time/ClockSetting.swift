@@ -10,7 +10,8 @@ package struct ClockSetting: Hashable, Sendable {
     package var wallOriginMax = Int64.max
     /// A lease that ends no later than this was granted before a pause and is void.
     package var voidLeaseUntil = Instant(nanoseconds: 0)
-    /// For how long the monotonic clock may have paused in all, judged by the wall clock and the voters. It only grows.
+    /// The total time for which the monotonic clock may have paused, judged by the wall clock and the voters. It only
+    /// grows.
     package var pausedMilliseconds: UInt64 = 0
 
     package init(origin: Int64) { self.origin = origin }

@@ -15,7 +15,7 @@ package struct ClusterPace: Hashable, Sendable {
     /// Between two batches of a node's proposals. The removal of a replica does not wait.
     package var batchMilliseconds: UInt64 { scaled(perMember: 1, in: 5...100) }
 
-    /// For how long at least the proposals are collected that no client waits for.
+    /// The minimum time for collecting the proposals that no client waits for.
     package var deferralMilliseconds: UInt64 { scaled(perMember: 4, in: 20...250) }
 
     /// Between two pulls of a non-voter while entries keep coming. Writes wait this long for a handoff, so it stays short.

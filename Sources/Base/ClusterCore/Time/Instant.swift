@@ -44,7 +44,7 @@ public struct Instant: Hashable, Comparable, Sendable {
     }
 }
 
-/// What a shell reads from its clocks once a turn and hands to pure code.
+/// The clock readings that a shell takes once per event-loop iteration and passes to pure code.
 public struct Now: Sendable {
     /// The monotonic clock: timers, leases, deadlines.
     public var instant: Instant

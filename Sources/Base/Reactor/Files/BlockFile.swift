@@ -93,6 +93,6 @@ package final class BlockFile: Sendable {
     @discardableResult
     package func overwriteInPlace() -> Bool { clinux_avoid_copy_on_write(descriptor) == 0 }
 
-    /// Has ext4 load the file's block map. An asynchronous read would otherwise wait for it when it is submitted.
+    /// Makes ext4 load the file's block map. An asynchronous read would otherwise wait for it when it is submitted.
     package func loadExtents() { clinux_load_extents(descriptor) }
 }

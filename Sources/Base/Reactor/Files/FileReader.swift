@@ -27,7 +27,7 @@ package final class FileReader {
 
     private struct Slot {
         var id: UInt64
-        /// Of the buffer in the file.
+        /// The buffer's offset in the file.
         var offset: Int
         var buffer: UnsafeMutableRawBufferPointer
         /// The part of the buffer that was asked for.
@@ -57,7 +57,7 @@ package final class FileReader {
     }
 
     deinit {
-        // It waits for the reads in flight, whose buffers are freed afterwards.
+        // Releasing the context waits for the reads in flight, whose buffers are freed afterwards.
         context = nil
         slots.deallocate()
         added.deallocate()

@@ -14,7 +14,7 @@ package final class ReadPool: Sendable {
         var inbox: ReadInbox
     }
 
-    /// What the threads keep, so that the pool itself can end.
+    /// The state that the threads retain, so that they do not keep the pool alive.
     private final class Queue: Sendable {
         struct State {
             /// The next job is the last of `leaving`.

@@ -11,7 +11,7 @@ package final class SharedArena: MemorySource {
     package static let hugePageBytes = 2 << 20
     /// From this size on huge pages are worth their zeroing.
     private static let hugePagesFromBytes = 32 << 20
-    /// So much is unmapped or freed by one system call, which delays other threads.
+    /// The bytes that one system call unmaps or frees. Each call delays other threads.
     private static let stepBytes = 64 << 20
 
     private struct State {

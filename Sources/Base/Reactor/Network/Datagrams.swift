@@ -49,11 +49,11 @@ private struct DatagramMemory: ~Copyable {
 
 /// Receives datagrams in batches.
 package final class DatagramReceiver {
-    /// What one batch brought.
+    /// The result of receiving one batch.
     package enum Batch: Hashable, Sendable {
         /// At least one datagram; see `datagram(at:)`. If the batch is full, more may be waiting.
         case datagrams(Int)
-        /// Nothing for now.
+        /// No datagram is waiting.
         case wouldBlock
         /// The socket reported this error number, and remains usable.
         case failed(Int32)
@@ -140,11 +140,11 @@ package final class DatagramReceiver {
 
 /// Gathers datagrams of a turn and sends them in one system call.
 package final class DatagramSender {
-    /// What became of a batch.
+    /// The result of sending one batch.
     package struct Flushed: Hashable, Sendable {
         /// Taken by the kernel.
         package var sent = 0
-        /// Not taken, and dropped: a datagram that is late is worth nothing.
+        /// Datagrams that the kernel did not accept. They are dropped, because a late one is useless.
         package var dropped = 0
         /// Why the last of those was not taken, 0 where all were.
         package var lastError: Int32 = 0

@@ -78,7 +78,7 @@ package enum Socket {
         return try open(SOCK_STREAM, for: endpoint, operation) { descriptor throws(SystemError) in
             if let milliseconds { try setUserTimeout(descriptor, milliseconds: milliseconds) }
             let result = SocketAddress.withAddress(endpoint) { Glibc.connect(descriptor, $0, $1) }
-            // Interrupted is in progress, too: the attempt goes on.
+            // An interrupted attempt continues in the background too.
             guard result == 0 || errno == EINPROGRESS || errno == EINTR else { throw .last(operation) }
         }
     }
@@ -101,7 +101,7 @@ package enum Socket {
     /// Whether the peer has closed at least its own side, even if some of its input is still unread.
     package static func hasPeerClosed(_ descriptor: Int32) -> Bool { clinux_has_peer_closed(descriptor) != 0 }
 
-    /// Has the kernel find out whether a silent peer still exists: a probe after `idleSeconds` of silence, then one
+    /// Makes the kernel find out whether a silent peer still exists: a probe after `idleSeconds` of silence, then one
     /// each `intervalSeconds`, and the connection fails after `probesMax` without an answer.
     package static func setKeepAlive(
         _ descriptor: Int32,

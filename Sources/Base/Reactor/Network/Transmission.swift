@@ -2,11 +2,11 @@ import CLinux
 package import ClusterCore
 package import Glibc
 
-/// What one read from a connection brought.
+/// The result of one read from a connection.
 package enum Received: Hashable, Sendable {
-    /// That many bytes, at least one.
+    /// The number of bytes read, at least one.
     case bytes(Int)
-    /// Nothing for now.
+    /// No bytes are available yet.
     case wouldBlock
     /// The peer sends nothing more. It may still read.
     case closed
@@ -14,7 +14,7 @@ package enum Received: Hashable, Sendable {
     case failed(Int32)
 }
 
-/// What one write to a connection did.
+/// The result of one write to a connection.
 package enum Sent: Hashable, Sendable {
     /// Nothing is left to send.
     case all

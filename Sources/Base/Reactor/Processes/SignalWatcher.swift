@@ -78,8 +78,8 @@ package final class SignalWatcher: EventHandler {
         }
     }
 
-    /// Has the process ignore SIGPIPE: a write to a connection that the peer closed is an error, not the end. For the
-    /// whole process and for good; libraries that write to sockets need it, `Socket.send` does not.
+    /// Makes the whole process ignore SIGPIPE, so that a write to a closed connection returns an error. Libraries that
+    /// write to sockets need this; `Socket.send` does not.
     package static func ignoreBrokenPipes() {
         let result = clinux_signal_ignore_pipe()
         precondition(result == 0, "cannot ignore SIGPIPE (errno \(errno))")

@@ -1,13 +1,13 @@
-/// What came of a message that was put into a mailbox.
+/// The result of posting a message to a mailbox.
 public enum Posting: Hashable, Sendable {
-    /// The mailbox was empty before: wake whoever reads it.
+    /// The mailbox was empty, so the caller must wake the reader.
     case first
-    /// Others wait already, and whoever posted the first of them wakes the reader.
+    /// Other messages are waiting, and the sender of the first one wakes the reader.
     case queued
     /// The mailbox is at its limit; the message was not taken.
     case full
 
-    /// Whether the poster is to wake the reader.
+    /// Whether the sender must wake the reader.
     @inlinable
     public var needsWake: Bool { self == .first }
 }

@@ -71,7 +71,7 @@ extension ControlPlane {
         call.turn.send(.answer(id: id, answer), to: peer)
     }
 
-    /// What others answered since the last call.
+    /// The answers that have arrived since the last call.
     package mutating func takeAnswers() -> [(id: UInt64, answer: PeerAnswer?)] { requests.takeAnswers() }
 
     /// The results of orders that have completed since the last call.

@@ -81,7 +81,7 @@ struct CommonSettings: Hashable, Sendable {
         }
     }
 
-    /// One for each group.
+    /// One digest for each group.
     var digests: [UInt16] {
         Group.allCases.map { group in
             let digested = entries.filter { $0.group == group && $0.isDigested }

@@ -20,13 +20,13 @@ package struct CheckedMember: Hashable, Sendable {
     package var isConnected = false
     /// Nil: it has not answered over TCP.
     package var reply: DoctorReply?
-    /// By how many milliseconds its wall clock is ahead of this node's, by the answer that took the least time.
+    /// The lead of the member's wall clock over this node's, measured by the fastest answer.
     package var clockMilliseconds: Int64?
     /// Something came from it by UDP during the doctor check.
     package var isHeardByDatagram = false
-    /// It took something by UDP from this node during the doctor check.
+    /// The member received a datagram from this node during the doctor check.
     package var hasHeardDatagram = false
-    /// Nil where the cluster has no key, or it has not said which keys it has.
+    /// Nil if the cluster has no key, or the member has not reported its keys.
     package var hasKeyInUse: Bool?
     /// A `PathSurvey` has found the direct path to it broken, or the one back. Connections may work through a relay.
     var isPathOutBroken = false
@@ -57,11 +57,11 @@ package struct DoctorCheck: Hashable, Sendable {
     /// See `ChangeableSettings`.
     package var furtherCompared: [ComparedSetting] = []
     package var usesDatagrams: Bool
-    /// It has no cluster so far, and calls its seeds; nil where it is part of one.
+    /// Set while the checking node has no cluster and contacts its seeds.
     package var seeking: MembershipSeeking?
     /// The other members, by name.
     package var members: [CheckedMember] = []
-    /// Its seeds, and what became of them.
+    /// The checking node's seeds, each with its last answer.
     package var seeds: [MembershipSeeking.Contact] = []
     /// Wall clocks that differ by more than this many milliseconds are reported.
     package let clockDistanceMax: UInt64
@@ -134,7 +134,7 @@ struct DoctorChecker: Sendable {
         let took = now.instant.nanoseconds(since: sent[Int(reply.round)])
         if took <= members[place].leastNanoseconds {
             members[place].leastNanoseconds = took
-            // Its clock was read about half of that time ago.
+            // The member read its clock about half a round trip ago.
             let then = Int64(clamping: now.unixMilliseconds) - Int64(clamping: took / 2_000_000)
             members[place].clockMilliseconds = Int64(clamping: reply.unixMilliseconds).subtractingClamped(then)
         }

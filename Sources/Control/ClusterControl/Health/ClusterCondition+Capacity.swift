@@ -12,7 +12,8 @@ extension ClusterCondition {
         var bytesPerSlice: UInt64 { bytes / UInt64(max(1, slices)) }
     }
 
-    /// For members that are at least half full, and have less than two thirds of the others' median room for a slice.
+    /// Warnings about members that are at least half full, and have less than two thirds of the others' median room for
+    /// a slice.
     var capacityWarnings: [String] {
         let storing = members.filter { $0.isLiving && $0.capacity.slices > 0 }
         guard replicas > 0, unsettled == 0, storing.count > 1 else { return [] }

@@ -9,7 +9,7 @@ extension ClusterCondition {
         members.filter { $0.isLiving && $0.diskTier.map(isAffected) == true }
     }
 
-    /// Those that `status` and `doctor` both show.
+    /// The warnings that `status` and `doctor` both show.
     var diskTierWarnings: [String] {
         if isBelowDiskTierVersion, case let waiting = tiers(where: { _ in true }), !waiting.isEmpty {
             return [
@@ -25,7 +25,7 @@ extension ClusterCondition {
         }
     }
 
-    /// Those that only `doctor` shows, because they can be deliberate and do not go away by themselves.
+    /// The warnings that only `doctor` shows, because they can be deliberate and do not go away by themselves.
     package var diskSetupWarnings: [String] {
         var warnings = DiskTierReport.Limitation.allCases.compactMap { limitation in
             let affected = tiers { $0.limitations.contains(limitation) }

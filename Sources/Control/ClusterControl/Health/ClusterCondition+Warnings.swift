@@ -5,7 +5,7 @@ import PeerProtocol
 // Problems that do not affect the health, a sentence each.
 
 extension ClusterCondition {
-    /// Those that `status` and `doctor` both show.
+    /// The warnings that `status` and `doctor` both show.
     package var warnings: [String] {
         diskWarnings + (settingsBeingAdopted == nil ? settingsWarnings : []) + zoneWarnings + gatewayWarnings
             + diskTierWarnings + capacityWarnings + requestWarnings + descriptorWarnings + strangerWarnings

@@ -49,27 +49,27 @@ package struct ClusterCondition: Hashable, Sendable {
         /// This node cannot reach it, but others can.
         package var isCutOff = false
         package var isWitness = false
-        /// It is a voter with a working disk.
+        /// The member is a voter with a working disk.
         package var isVoter = true
         package var hasDiskFailed = false
         /// After an announced stop: for how much longer its return is awaited.
         package var expectedMilliseconds: UInt64?
-        /// It has announced a stop.
+        /// The member has announced a stop.
         package var isStopping = false
         /// How far its drain is, in words.
         package var drain: String?
         /// How long its recent syncs of the cluster log took.
         package var syncMilliseconds = 0
-        /// It has been joining for too long without receiving a slice.
+        /// The member has been joining for too long without receiving a slice.
         package var isStuckJoining = false
         /// This node has a control connection to it.
         package var isConnected = true
         /// A gateway has recently reported timeouts to it.
         package var hasGatewayTimeouts = false
         var problems: RequestProblems = []
-        /// Its limit on open files is below what its clients and the members may need.
+        /// The member's limit on open files is below what its clients and the members may need.
         package var isShortOfDescriptors = false
-        /// In which files and settings it differs from this node.
+        /// The files and settings in which the member differs from this node.
         var differingGroups: [CommonSettings.Group] = []
         var diskTier: DiskTierReport?
         var capacity = Capacity()
@@ -86,7 +86,7 @@ package struct ClusterCondition: Hashable, Sendable {
     package var placements: [Set<Int>] = []
     /// Votes of which a majority is needed.
     package var votes: Int
-    /// Slices without a primary that lives, and for how long.
+    /// Slices without a live primary, and for how long.
     package var withoutPrimary = 0
     package var unheldMilliseconds: UInt64 = 0
     /// Slices that are rebalancing or under-replicated.

@@ -10,7 +10,7 @@ package struct MemberView: Sendable {
     package var isOwn: Bool
     package var desiredPrimaries: Int
     package var desiredSlices: Int
-    /// It is down since it was stopped on purpose, and the re-replication delay is not over.
+    /// The member was stopped on purpose, and the re-replication delay has not passed.
     package var isExpectedBack = false
     /// How often writes went on without its replica.
     package var lateCount: UInt64 = 0
@@ -66,7 +66,7 @@ package struct ClusterSnapshot: Sendable {
     /// The time until the pause expires; nil if there is none, or it has not delayed a removal yet.
     package var rebalancePauseLeftMilliseconds: UInt64?
     package var membership: MembershipStatistics
-    /// Addresses of others to which gossip goes over TCP, since UDP does not pass.
+    /// The number of addresses to which gossip uses TCP, because UDP does not reach them.
     package var streamedCount: Int
     package var journal: MembershipJournal
     /// Nil where the cluster has no key.

@@ -55,7 +55,7 @@ extension ControlPlane {
                 condition.unsettled += Int(peer.report.primaries) - Int(min(peer.report.primaries, peer.report.settled))
                 if let slot = log.table.slot(of: peer.nodeGeneration) { places[slot] = condition.members.count }
             } else {
-                // Gossip will tell in a moment that it has left.
+                // Gossip is about to report that the member has left.
                 if peer.report.drain?.state == .done { continue }
                 member.isCutOff = record.liveness == .alive && !log.table.hasEnded(peer.nodeGeneration)
                 member.expectedMilliseconds = expectedMilliseconds(index, now.instant)
@@ -122,7 +122,7 @@ extension ControlPlane {
             || (peers[index].isControlConnected && !log.table.hasEnded(peers[index].nodeGeneration))
     }
 
-    /// For how much longer a member that said that it would stop is waited for; nil where it is not.
+    /// The time left to wait for a member that announced its stop; nil if it is not awaited.
     func expectedMilliseconds(_ index: Int, _ now: Instant) -> UInt64? {
         let waited = now.milliseconds(since: peers[index].downSince ?? now)
         let delay = configuration.changeable.rereplicationDelayMilliseconds

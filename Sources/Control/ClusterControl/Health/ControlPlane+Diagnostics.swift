@@ -5,10 +5,11 @@ package import PeerProtocol
 import Raft
 import SliceTable
 
-// What nodes tell each other so that `status` can warn of it at any of them.
+// The problems that nodes report to each other, so that `status` can warn of them at any node.
 
 extension ControlPlane {
-    /// For so long `status` warns of a gateway's timeouts. A client that repeats its request has the next one by then.
+    /// For this long `status` warns of a gateway's timeouts. A client that repeats its request has the next one by
+    /// then.
     private static let gatewayTimeoutMilliseconds: UInt64 = 10_000
 
     /// A gateway reports that requests of its clients have timed out.

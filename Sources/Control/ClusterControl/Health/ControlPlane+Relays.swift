@@ -21,7 +21,7 @@ extension ControlPlane {
     /// See `ClusterLog.presumesGone`. A closed relay must not cause it.
     package func presumesGone(_ node: NodeID) -> Bool { log.presumesGone(node) }
 
-    /// Those of the whole cluster. Each direction is an entry.
+    /// The relayed links of the whole cluster. Each direction is an entry.
     package var relayedLinks: [RelayedLink] {
         var links: [RelayedLink] = []
         for (from, report) in relayReports {

@@ -31,7 +31,7 @@ extension ControlPlane {
         )
     }
 
-    /// By name.
+    /// The members, sorted by name.
     package mutating func memberViews(_ now: Now) -> [MemberView] {
         refreshReport()
         let members = presentMembers.map { index, record in

@@ -46,7 +46,7 @@ package struct Impairment: Hashable, Sendable {
         remedy = "check the firewall, routes and MTU on the way to its cluster port"
     }
 
-    /// One for each member at the far end.
+    /// Returns one impairment for each member at the far end.
     static func relayed(_ links: [RelayedLink], gateways: [(name: String, count: Int)]) -> [Impairment] {
         Set(links.map(\.to) + gateways.map(\.name)).sorted().map { name in
             let count = gateways.first { $0.name == name }?.count ?? 0
@@ -54,7 +54,7 @@ package struct Impairment: Hashable, Sendable {
         }
     }
 
-    /// What has ended and begun. Evidence that merely changes is no event.
+    /// The events for impairments that have ended or begun. Evidence that merely changes is no event.
     static func events(from old: [Impairment], to new: [Impairment]) -> [MembershipEvent] {
         func has(_ list: [Impairment], _ member: String, _ state: State) -> Bool {
             list.contains { $0.member == member && $0.state == state }

@@ -4,7 +4,7 @@ import ClusterLog
 import Membership
 import PeerProtocol
 
-// This node's drain, and what it hears of the drains of others (`DrainLedger`).
+// This node's drain, and the reports of the drains of others (`DrainLedger`).
 
 extension ControlPlane {
     mutating func startDrain(isForced: Bool, by caller: String, _ call: inout ControlCall) -> OrderOutcome {

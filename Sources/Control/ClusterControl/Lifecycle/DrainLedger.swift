@@ -31,7 +31,7 @@ package struct DrainTask: Hashable, Sendable {
     }
 }
 
-/// The drains that this node knows: its own, and those that others tell of.
+/// The drains that this node knows: its own, and those that others report.
 struct DrainLedger: Sendable {
     /// How many finished drains are kept for queries. The oldest is dropped first.
     static let finishedMax = 50
@@ -43,7 +43,7 @@ struct DrainLedger: Sendable {
     /// The last one of this node.
     private(set) var own: DrainTask? { didSet { if let own { keep(own) } } }
     private var beganAt = Instant(nanoseconds: 0)
-    /// When its `left` changed last.
+    /// The time at which `left` of this node's drain last changed.
     private var progressAt = Instant(nanoseconds: 0)
     /// The bytes that this node stored when its drain began.
     private var bytes: UInt64 = 0
@@ -77,7 +77,7 @@ struct DrainLedger: Sendable {
         return wasBlocked || task.blocked.isEmpty ? nil : task.blocked
     }
 
-    /// This node's drain is over.
+    /// Ends this node's drain.
     mutating func end(_ state: DrainStamp.State) {
         own?.blocked = ""
         own?.stamp.state = state

@@ -16,7 +16,7 @@ package struct DrainPlan: Sendable {
         package var diskBytes = 0
     }
 
-    /// What is assumed of the network: a gigabit.
+    /// The assumed network speed, about a gigabit per second.
     package static let bytesPerSecond = 100 << 20
     /// Slices that change their owner in a second where they are empty: each is offered, resynced and recorded.
     private static let slicesPerSecond = 4000

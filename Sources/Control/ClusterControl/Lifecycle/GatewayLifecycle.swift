@@ -32,7 +32,7 @@ package struct GatewayLifecycle: Sendable {
         lifecycle = NodeLifecycle(onlyForwardingFrom: now, clientMilliseconds: Self.clientMilliseconds)
     }
 
-    /// Whether it is stopping or restarting.
+    /// Whether the gateway is stopping or restarting.
     package var isEnding: Bool { lifecycle.isStopping || lifecycle.isAnnouncing }
 
     /// Whether the shell has to report `clientsClosed` when the last client is gone.

@@ -93,7 +93,7 @@ package struct NodeLifecycle: Sendable {
     private var port = ClientPort()
     /// Whether all slices of this node have had their replicas once. It does not become ready before.
     private(set) var hadReplicas = false
-    /// Since when replicas are all that it waits for.
+    /// The time since which the node has waited only for replicas.
     private(set) var replicasAwaitedSince: Instant?
     /// Whether the process is about to be replaced by a hot restart.
     private(set) var isRestarting = false
@@ -157,7 +157,7 @@ package struct NodeLifecycle: Sendable {
     /// Whether the node is on its way to an orderly exit or a hot restart.
     var isStopping: Bool { !isStarting && state != .ready && !isAnnouncing }
 
-    /// Whether it gives away its slices and its vote.
+    /// Whether the node hands off its slices and its vote.
     var isDeparting: Bool { isStopping && !keepsSlices }
 
     /// Whether the node may hold a lease.

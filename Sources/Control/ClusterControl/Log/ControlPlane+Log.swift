@@ -187,7 +187,7 @@ extension ControlPlane {
             publisher.invalidate()
             slices = Array(0..<Slice.count)
         }
-        // By slot: the lookup is too slow to repeat for each slice.
+        // The numbers are cached by slot, because the lookup is too slow to repeat for each slice.
         var numbers: [PeerNumber?] = []
         for slice in slices {
             let row = table[slice]

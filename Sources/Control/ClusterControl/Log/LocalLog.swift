@@ -21,7 +21,7 @@ struct LocalLog: ~Copyable {
     var log: ClusterLog
     /// Counts the logs that this node has had, so that writes of an earlier one can be ignored.
     private(set) var number = 0
-    /// What is to take the place of the log, once it is on disk.
+    /// The log that replaces the current one once it is on disk.
     private var replacement: Replacement?
     private var proposals: ProposalBook
     private var nextBatch = Instant(nanoseconds: 0)

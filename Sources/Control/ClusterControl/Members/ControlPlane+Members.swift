@@ -59,7 +59,7 @@ extension ControlPlane {
         }
     }
 
-    /// That generation of the member is over.
+    /// Handles the end of a member's generation.
     private mutating func retire(_ index: Int, _ call: inout ControlCall) {
         noteEndOfDrain(of: index, &call)
         peers.retire(index)
@@ -132,7 +132,7 @@ extension ControlPlane {
         call.effects.append(.log(.ringChanged(hash: ring.hash, members: ring.members.count)))
     }
 
-    /// The records of those that the ring is to be made of, by id.
+    /// The records of the ring's members, sorted by id.
     private func ringRecords(isRebalancePaused: Bool, _ now: Now) -> [MemberRecord] {
         var records = membership.ringMembers(now: now.instant) { id in isRebalancePaused && ring.contains(id) }
         let delay = configuration.changeable.rereplicationDelayMilliseconds
@@ -144,7 +144,7 @@ extension ControlPlane {
         return records.filter { $0.id != own }
     }
 
-    /// The ring has changed: workers hear of it at once, and every slice is looked at again.
+    /// Publishes a changed ring to the workers at once, and checks every slice again.
     private mutating func useRing(_ call: inout ControlCall) {
         peers.noteChange(now: call.now.instant)
         publisher.invalidate(dueAt: call.now.instant)
@@ -186,7 +186,8 @@ extension ControlPlane {
 
     // MARK: - Topology
 
-    /// What a failover may take after the fence delay: elections, the end of the last lease, and slow syncs of the log.
+    /// The time that a failover may take after the fence delay: elections, the end of the last lease, and slow syncs of
+    /// the log.
     private static let takeoverMilliseconds: UInt64 = 3000
 
     /// See `Topology.failoverMillisecondsMax`. Unless the policy is safe, a side without a quorum first forks the log.

@@ -10,19 +10,19 @@ struct DesiredRing: Sendable {
         /// The same members have other numbers, since one of them has restarted.
         case renumbered
         case remade
-        /// Have this built, and call `finish`. The present ring holds until then.
+        /// The caller has the ring built, and calls `finish`. The present ring holds until then.
         case ordered(RingOrder)
     }
 
     private var ring = Ring(members: [], replicas: 0)
-    /// Of the ring's members, in their order.
+    /// The peer numbers of the ring's members, in their order.
     private(set) var numbers: [PeerNumber] = []
     /// `ownerCount` owners a slice, primary first; nobody where a member is missing.
     private(set) var owners: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var pace: RingPace<[RingMember]>
     /// The numbers for the ring that is being built.
     private var orderedNumbers: [PeerNumber]?
-    /// The ring as the log reads it; nil if it has to be made anew.
+    /// The ring as the log reads it; nil if it must be rebuilt.
     private var cachedDesiredOwners: DesiredOwners?
     var rebalancePause: RebalancePause
     /// How often the ring was rebuilt.
@@ -40,7 +40,7 @@ struct DesiredRing: Sendable {
     var isCurrent: Bool { pace.isSettled && orderedNumbers == nil }
     /// Whether the ring is current and the rebalance pause is idle.
     var isSettled: Bool { isCurrent && rebalancePause.isIdle }
-    /// By id.
+    /// Sorted by id.
     var members: [RingMember] { ring.members }
     /// Whether there ever was a member.
     var isMade: Bool { changes > 0 }
@@ -57,7 +57,7 @@ struct DesiredRing: Sendable {
         return DesiredOwners(owners: numbers.map(nodeGeneration), width: ownerCount, places: ring.ownerTable)
     }
 
-    /// `desired`, made anew only after a change of the ring or `invalidateDesiredOwners`.
+    /// `desired`, rebuilt only after a change of the ring or `invalidateDesiredOwners`.
     mutating func currentDesiredOwners(_ nodeGeneration: (PeerNumber) -> NodeGeneration) -> DesiredOwners {
         if let cachedDesiredOwners { return cachedDesiredOwners }
         let desired = desired(nodeGeneration)

@@ -1,6 +1,6 @@
 package import Membership
 
-/// The last membership events of a node, and how many there were of each kind. The oldest goes where it is full.
+/// The last membership events of a node, and how many there were of each kind. A full journal drops the oldest.
 package struct MembershipJournal: Sendable {
     package struct Entry: Hashable, Sendable {
         /// Counts all events since the start, from 1; without gaps.

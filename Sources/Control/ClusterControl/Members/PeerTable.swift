@@ -12,7 +12,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         var record: MemberRecord?
         /// A later generation of the same node exists, or it left: this one serves nothing any more.
         var isGone = false
-        /// It has announced a stop, and gets no more slices.
+        /// The member has announced a stop, and gets no more slices.
         var isStopping = false
         /// The newest cluster version that its program supports; nil until it has called.
         var supported: ClusterVersion?
@@ -156,7 +156,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         peers[index].downSince = record.liveness == .down ? peers[index].downSince ?? now : nil
     }
 
-    /// That generation of the member has ended.
+    /// Marks a member's generation as ended.
     mutating func retire(_ index: Int) {
         revision += 1
         peers[index].isGone = true

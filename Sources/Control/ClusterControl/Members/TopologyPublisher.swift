@@ -10,10 +10,10 @@ struct TopologyPublisher: Sendable {
 
     /// The last one that was published.
     private(set) var topology: Topology
-    /// By the log, who is the primary of each slice, and in which epoch.
+    /// The primary of each slice and its epoch, according to the log.
     private(set) var primaries: [PeerNumber] = Array(repeating: .none, count: Slice.count)
     private var epochs: [UInt32] = Array(repeating: 0, count: Slice.count)
-    /// Of how many slices each peer is the primary, by its number.
+    /// The number of slices of which each peer is the primary, indexed by peer number.
     private var sliceCounts = [Slice.count]
     /// Slices whose primary or epoch has changed since the last topology.
     private var changedSlices: [Int] = []
@@ -24,7 +24,7 @@ struct TopologyPublisher: Sendable {
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
     var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
-    /// These three are the next topology's.
+    /// These three properties go into the next topology.
     private var lacksQuorum = false
     private var seesQuorum = true
     private var failoverMillisecondsMax: UInt64?

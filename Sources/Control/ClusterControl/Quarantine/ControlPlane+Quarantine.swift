@@ -83,7 +83,7 @@ extension ControlPlane {
         let sick = sickMembers(now: now)
         var action: QuarantineJudge.Action?
         if let node = quarantinedNode {
-            // It may have left the cluster.
+            // The quarantined node may have left the cluster.
             let hasObstacle = !sick.contains { $0.isQuarantined && $0.obstacle == nil }
             if isQuarantined, !hasObstacle, rules.quarantinedNodesDoNotLead {
                 return withLog(&call) { $0.handOffLead(now: $1, effects: &$2) }

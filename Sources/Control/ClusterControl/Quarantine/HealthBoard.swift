@@ -31,7 +31,7 @@ struct HealthBoard: Sendable {
         if report != SicknessReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
     }
 
-    /// Forgets what is outdated, and makes this node's report. Nil unless that is to be sent now.
+    /// Drops outdated evidence, and returns this node's report if one is due.
     mutating func report(
         of own: NodeID,
         findings: [SicknessReport.Finding],

@@ -4,7 +4,7 @@ import ClusterCore
 struct PauseMeter: Sendable {
     /// The thread wakes this often meanwhile. What a gap has beyond it is a pause.
     static let tickMilliseconds: UInt64 = 10
-    /// For how long it goes on after a probe.
+    /// The time for which measuring continues after a probe.
     static let lingerMilliseconds: UInt64 = 300
 
     /// Wraps around.

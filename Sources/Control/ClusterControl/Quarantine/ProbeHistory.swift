@@ -44,9 +44,9 @@ struct ProbeHistory: Sendable {
     private var samples: [Sample] = []
     private var open: (probe: HealthProbe, sentAt: Instant)?
     private var lastEcho: Echo?
-    /// On the present connection.
+    /// Probes sent on the present connection.
     private var sentCount = 0
-    /// Since the last full-size echo.
+    /// Connections that have stalled since the last full-size echo.
     private var stalledConnections = 0
     private(set) var probedAt = Instant(nanoseconds: 0)
     private var troubleAt: Instant?

@@ -74,7 +74,8 @@ extension ControlPlane {
         }.sorted { $0.name < $1.name }
     }
 
-    /// For so long after the cluster has adopted settings, members may still report their slices by the previous ring.
+    /// For this long after the cluster has adopted settings, members may still report their slices by the previous
+    /// ring.
     private static let staleReportMilliseconds: UInt64 = 10_000
 
     /// The settings that all members have, from then until all follow them and have begun to move slices; otherwise nil.
@@ -190,7 +191,7 @@ extension ControlPlane {
         leaseUntil.nanoseconds == 0 ? clusterVersion : log.table.profile?.version ?? .first
     }
 
-    /// By name. A voter that has been absent since this node started is a member too.
+    /// The members, sorted by name. A voter that has been absent since this node started is a member too.
     private var upgradeMembers: [UpgradeView.Member] {
         let present = presentMembers.map { index, record in
             UpgradeView.Member(

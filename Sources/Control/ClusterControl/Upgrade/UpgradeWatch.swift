@@ -29,7 +29,7 @@ package struct UpgradeView: Hashable, Sendable {
     package var isHeld = false
     /// Why the version cannot be raised now, one sentence for each member.
     package var blockers: [String] = []
-    /// Until the leader finalizes; nil if nothing is pending, or the upgrade is held or blocked.
+    /// The time until the leader finalizes; nil if nothing is pending, or the upgrade is held or blocked.
     package var remainingMilliseconds: UInt64?
 
     package init() {}
@@ -42,7 +42,7 @@ struct UpgradeWatch: Sendable {
     /// For how long an operator's `finalize` is proposed again.
     static let requestMilliseconds: UInt64 = 10_000
 
-    /// Since when every member has been up and has supported the new version.
+    /// The time since which every member has been up and has supported the new version.
     private var readySince: Instant?
     private var requestedUntil = Instant(nanoseconds: 0)
 

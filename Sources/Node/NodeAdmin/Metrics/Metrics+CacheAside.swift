@@ -4,7 +4,7 @@ import ClusterCore
 import NodeRuntime
 
 extension SharedState {
-    /// One for each configured prefix, in their order.
+    /// One report for each configured prefix, in their order.
     var cacheAsideReports: [CacheAsideReport] {
         let counts = shards?.cacheAsideCounts() ?? [:]
         return CacheAsideSettings.sorted(Array(counts.keys)).compactMap { prefix in

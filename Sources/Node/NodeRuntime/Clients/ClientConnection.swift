@@ -45,9 +45,9 @@ final class ClientConnection: EventHandler {
     var isTouched = false
     /// The worker resumes it at the start of the next iteration.
     var goesOn = false
-    /// Its replies are held back, so the worker checks it again at the end of the next iteration.
+    /// The connection's replies are held back, so the worker checks it again at the end of the next iteration.
     var isCorked = false
-    /// Its index in the worker's list of connections.
+    /// The connection's index in the worker's list of connections.
     var position = -1
     /// When the client last sent something.
     let activity: OpenConnections.Activity
@@ -73,7 +73,7 @@ final class ClientConnection: EventHandler {
             tls = nil
             isLocal = kept.isLocal
         case .secured(let context):
-            // Without one the client would be served in the clear, whoever it is.
+            // Without a TLS connection the client would be served unencrypted and unverified.
             guard let connection = TLSConnection(context) else { preconditionFailure("no memory for a TLS client") }
             tls = connection
             session.isSecured = true
@@ -327,7 +327,7 @@ final class ClientConnection: EventHandler {
     /// Whether a hot restart could now pass it on, or close it between requests.
     var isQuiet: Bool { session.isExportable && (isKeepable || session.isIdle) }
 
-    /// Whether it is not quiet because the client does not read.
+    /// Whether the connection stays busy because its client does not read.
     var isStuck: Bool { isBlocked && !isQuiet }
 
     /// What the next process needs to continue; nil if the connection has to be closed.

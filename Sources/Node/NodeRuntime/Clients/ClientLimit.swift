@@ -5,7 +5,7 @@ import Synchronization
 package enum ClientLimit: CaseIterable, Sendable {
     case connections, descriptors, gatewayLinks, bufferMemory, handshakes, watchers, itemSize, storeMemory
 
-    /// Those that cost a client its connection. Libraries hide that as misses, so `status` warns of them.
+    /// The limits that cost a client its connection. Libraries hide that as misses, so `status` warns of them.
     static let ofConnections: [ClientLimit] = [.connections, .descriptors, .gatewayLinks, .bufferMemory]
 }
 

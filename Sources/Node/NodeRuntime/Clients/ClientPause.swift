@@ -1,7 +1,7 @@
 /// Pauses the workers' clients for a hot restart, and tells when all workers have completed their requests.
 struct ClientPause {
     private let workers: [WorkerPort]
-    /// Tells a worker's report about this pause from one about an earlier pause.
+    /// Distinguishes a worker's report about this pause from one about an earlier pause.
     private var number = 0
     private var busyWorkers = 0
 

@@ -17,9 +17,9 @@ struct ArrivingClient: Sendable {
         case open
         case secured(TLSContext)
         case local
-        /// From this process, for a request at the admin port.
+        /// The connection comes from this process, for a request at the admin port.
         case administrator(tenant: String?)
-        /// From the previous process.
+        /// The connection was inherited from the previous process.
         indirect case kept(KeptConnection)
     }
 

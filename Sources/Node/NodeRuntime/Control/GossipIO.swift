@@ -156,7 +156,7 @@ final class GossipIO: GossipStreamOwner {
     }
 
     func receiveStreamed(_ datagram: UnsafeRawBufferPointer, from endpoint: Endpoint) {
-        // Where gossip goes over TCP alone, it shows nothing about UDP.
+        // If gossip uses only TCP, a streamed datagram is no evidence that UDP is blocked.
         let isStreamed = datagrams != nil
         owner.receive(datagram: datagram, from: endpoint, isStreamed: isStreamed, ageNanoseconds: 0)
     }

@@ -11,15 +11,15 @@ package struct DiskIOStatistics: Sendable {
     package var isDirect = false
     /// Reads that have ended, the failed ones included.
     package var reads: UInt64 = 0
-    /// In whole blocks, as the device delivered them.
+    /// The bytes read, in whole blocks, as the device delivered them.
     package var readBytes: UInt64 = 0
     /// I/O errors and short reads.
     package var readErrors: UInt64 = 0
-    /// Those of `reads` that the thread pool carried out.
+    /// The part of `reads` that the thread pool carried out.
     package var threadReads: UInt64 = 0
     /// Reads that have not ended yet.
     package var pendingReads = 0
-    /// From the submission of a read until its event loop had the result.
+    /// The time from the submission of a read until its event loop had the result.
     package var readLatency = LatencyHistogram()
     /// Successful reads that were meant for AIO, and those of them that the kernel refused.
     private var recentReads = 0

@@ -8,7 +8,7 @@ import Synchronization
 final class DiskReaderPort: Sendable {
     let waker: Waker
     let statistics = Mutex(DiskIOStatistics())
-    /// Its AIO contexts, including those that are being destroyed.
+    /// The reader's AIO contexts, including those that are being destroyed.
     let contexts = Atomic(0)
 
     init(waker: Waker) { self.waker = waker }

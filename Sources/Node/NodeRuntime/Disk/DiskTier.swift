@@ -67,8 +67,8 @@ package final class DiskTier: Sendable {
 
     // MARK: - The end of the process
 
-    /// Has all reads use the thread pool, and waits until the AIO contexts are gone: `execve` would wait for them during
-    /// the clients' pause.
+    /// Makes all reads use the thread pool, and waits until the AIO contexts are gone: `execve` would wait for them
+    /// during the clients' pause.
     package func suspendAIO() async {
         let ports = setAIO(isSuspended: true)
         let deadline = SystemClock.monotonic().advanced(byMilliseconds: Self.aioMillisecondsMax)

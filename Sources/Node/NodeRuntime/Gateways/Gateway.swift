@@ -123,7 +123,7 @@ package final class Gateway: Restartable {
 
     // MARK: - Restarts
 
-    /// Its start is complete when it knows whether it reaches the nodes.
+    /// A gateway's start is complete when it knows whether it reaches the nodes.
     package func restartFacts() -> RestartFacts? { RestartFacts(isReady: !progress.state.withLock { $0.isStarting }) }
 
     package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) -> String? {

@@ -219,7 +219,7 @@ final class GatewayConnections {
         if !exchange(&connection.isDirty, with: true) { dirty.append(connection) }
     }
 
-    /// One send for each connection that has something.
+    /// Sends each connection's pending output with one system call.
     func flush() {
         for connection in dirty {
             connection.isDirty = false

@@ -28,7 +28,7 @@ package final class GatewayRegister: Sendable {
     let linksMax = Atomic<Int>(0)
     /// Links that were closed because of the limit, or because of a frame that a gateway may not send.
     let refusedCount = Atomic<UInt64>(0)
-    /// Of those, the ones because of the limit.
+    /// The refusals that the limit caused.
     let overLimitCount = Atomic<UInt64>(0)
     private let keys = Mutex<[ClusterKey: GatewayKey]>([:])
     private let latencies = Mutex(GatewayLatencies())
@@ -40,7 +40,7 @@ package final class GatewayRegister: Sendable {
         keys.withLock { $0 = all }
     }
 
-    /// For the handshake.
+    /// The keys that the handshake accepts.
     var secrets: [ClusterKey] { keys.withLock { Array($0.keys) } }
 
     func key(with secret: ClusterKey) -> GatewayKey? { keys.withLock { $0[secret] } }

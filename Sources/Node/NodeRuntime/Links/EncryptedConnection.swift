@@ -16,7 +16,7 @@ final class EncryptedConnection {
     private var isEstablished = false
     /// Received bytes that are not a whole record yet.
     private var input = ByteBuffer(capacity: 4096)
-    /// What is encrypted and not sent yet.
+    /// Encrypted bytes that have not been sent yet.
     private var output = TransmitBuffer(capacity: 4096)
 
     /// A connection of which nothing was read so far.

@@ -50,14 +50,14 @@ final class Link: EventHandler {
     var stallMark = StallWatch.Mark()
     /// The handshake with a relay; set until the relay has reached the member.
     fileprivate var relayCall: HelloExchange?
-    /// Whether it has non-urgent frames that wait to be batched with others.
+    /// Whether the link has non-urgent frames that wait to be batched with others.
     fileprivate var isPatient = false
     fileprivate(set) var isClosed = false
     fileprivate var leavesZone = false
     /// The unsent bytes that the owner knows of.
     private var backlogBytes = 0
     private var isConnecting: Bool
-    /// Of an outgoing link, until the other side has sent its hello.
+    /// True for an outgoing link, until the other side has sent its hello.
     private var isAwaitingHello: Bool
     private let endpoint: Endpoint
     /// Nil where the cluster has no key.
@@ -251,12 +251,13 @@ final class LinkTable {
     /// links. All of them are in `links`. Allocated separately, as in `Link`.
     private let recent: UnsafeMutablePointer<(key: Int, link: Unmanaged<Link>)?>
     private static let recentCount = 1024
-    /// What a buffer of an idle link may keep: its part of 512 KiB. Nil while that is no less than it keeps anyway.
+    /// The capacity that a buffer of an idle link may keep: its share of 512 KiB. Nil while that is at least its usual
+    /// capacity.
     fileprivate private(set) var idleBytesMax: Int?
     private var counter: UInt32 = 0
     private var topology: Topology?
     private var refusals = NodeRefusals()
-    /// What all links read into, so that a link needs memory only for an incomplete frame.
+    /// The buffer that all links read into, so that a link needs memory only for an incomplete frame.
     fileprivate let input: UnsafeMutablePointer<Input>
 
     fileprivate struct Input: ~Copyable {
@@ -507,7 +508,7 @@ final class LinkTable {
         dirty.append(link)
     }
 
-    /// One send for each link that has something.
+    /// Sends each link's pending output with one system call.
     func flush() {
         // If all delayed frames go out with this flush anyway, their timer is cancelled.
         if patientUntil != .distantFuture, patientUntil <= owner.loop.now.instant || patient.allSatisfy(\.isDirty) {

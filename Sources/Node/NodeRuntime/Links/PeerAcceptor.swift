@@ -152,7 +152,7 @@ private final class Greeting: EventHandler {
     private unowned let acceptor: PeerAcceptor
     var registration: Registration?
     private var input = ByteBuffer(capacity: 512)
-    /// Of a membership exchange or a probe whose payload has not come yet.
+    /// The hello of a membership exchange or a probe whose payload has not come yet.
     private var caller: Hello?
     private var output = TransmitBuffer()
     private let encryption: EncryptedConnection?

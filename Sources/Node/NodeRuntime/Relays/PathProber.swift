@@ -34,9 +34,9 @@ final class PathProber {
 
 private final class ProbeCall: EventHandler {
     let probe: PathProbe
-    /// In the past once it has ended.
+    /// The deadline is in the past once the probe has ended.
     private(set) var deadline: Instant
-    /// What it has shown so far.
+    /// The probe's result so far.
     private(set) var outcome = PathSurvey.Outcome.fails
     private let loop: EventLoop
     private let shared: SharedState

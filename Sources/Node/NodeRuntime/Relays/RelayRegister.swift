@@ -7,7 +7,7 @@ package final class RelayRegister: Sendable {
     package struct Statistics: Sendable {
         /// The members that this process reaches through a relay, by name.
         package var links: [(to: String, via: String)]
-        /// These three are of what it relays for others.
+        /// These three describe the traffic that this process relays for others.
         package var connections: Int
         package var bytes: UInt64
         package var refusals: UInt64

@@ -20,7 +20,7 @@ final class RelayServer {
         var other: End?
         /// While the kernel takes nothing more for this end, the other one is not read.
         var isFull = false
-        /// Of the target's end until it is connected.
+        /// Set at the target's end until it is connected.
         var dial: (endpoint: Endpoint, encryption: EncryptedConnection?)?
 
         init(_ descriptor: Int32, server: RelayServer) {

@@ -4,7 +4,7 @@ import Reactor
 
 /// Checks the links of one thread that have sent lately, and names the members from which no acknowledgement comes.
 struct StallWatch {
-    /// What it keeps in each link.
+    /// The watch's state in each link.
     struct Mark {
         /// Above 0 while the link is watched.
         fileprivate var checksLeft: UInt8 = 0
@@ -14,7 +14,7 @@ struct StallWatch {
         mutating func noteRead() { unansweredChecks = nil }
     }
 
-    /// They outlast the kernel's first retransmission timeout.
+    /// Together the checks outlast the kernel's first retransmission timeout.
     private static let checksPerSend: UInt8 = 5
     private static let unansweredChecksMax: UInt8 = 3
 

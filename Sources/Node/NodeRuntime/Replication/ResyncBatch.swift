@@ -13,7 +13,7 @@ final class ResyncBatch {
     private static let parallelBytesMin = 64 << 10
     /// A batch begins with a frame that brings or asks for this much.
     private static let frameBytesMin = 4096
-    /// It is due at this size, which bounds the copies of its frames and replies.
+    /// A batch is due at this size, which bounds the copies of its frames and replies.
     private static let bytesMax = 4 << 20
 
     /// Sendable because `run` gives each to one thread, and waits for it.

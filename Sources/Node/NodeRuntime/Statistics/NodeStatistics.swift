@@ -23,7 +23,7 @@ package struct NodeStatistics: Sendable {
     /// Completed TLS handshakes of clients, and connections that closed during theirs.
     package var handshakes: UInt64
     package var handshakesFailed: UInt64
-    /// Until when the certificate is valid, in Unix seconds; nil where nobody connects by TLS.
+    /// The certificate's expiry in Unix seconds; nil without a TLS listener.
     package var certificateExpiresAt: Int64?
     /// Iterations whose replies were discarded because the node had paused beyond its lease.
     package var staleTurns: UInt64
@@ -31,7 +31,7 @@ package struct NodeStatistics: Sendable {
     package var linkCorkLimits: UInt64
     /// Bytes of frames sent to members in other zones.
     package var crossZoneBytes: UInt64
-    /// Of values that this node did not send, because a gateway's near cache had them.
+    /// The bytes of values that this node did not send, because a gateway's near cache had them.
     package var omittedBytes: UInt64
     /// A gateway's connections that nodes closed during the handshake.
     package var refusalsByNodes: UInt64

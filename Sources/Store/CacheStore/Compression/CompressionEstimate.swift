@@ -1,4 +1,4 @@
-/// What compression would gain on a sample of values.
+/// Estimates the gain of compression from a sample of values.
 public enum CompressionEstimate {
     private static let shardBytes = 16 << 20
     /// Longer values are compressed in parts, as chunks are.

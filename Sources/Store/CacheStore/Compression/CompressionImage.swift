@@ -14,7 +14,7 @@ struct CompressionImage: Sendable {
 
     var itemCount: Int
     var savedBytes: Int
-    /// By id.
+    /// The dictionaries, by id.
     var dictionaries: [Int: Entry]
 
     /// Fills `target` with a block's plain bytes.

@@ -3,7 +3,7 @@ import CLZ4
 /// When a shard compresses values. It reads compressed ones in every mode.
 public enum CompressionMode: Hashable, Sendable, CaseIterable {
     case off
-    /// While memory is short, and only values that shrink.
+    /// Compresses while memory is short, and only values that shrink.
     case whenFull
     /// For tests: every value when it is written, even if it grows a little.
     case always
@@ -18,9 +18,9 @@ struct Compressor: ~Copyable {
     private static let valueBytesMin = 64
     /// A value must shrink by one part in this many.
     private static let gainShare = 8
-    /// By how much a value may grow in the mode `always`.
+    /// The bytes by which a value may grow in the mode `always`.
     static let growthBytesMax = 32
-    /// One dictionary takes one part in this many of a shard's memory, and all together one in `memoryShare`.
+    /// One dictionary takes `1 / dictionaryShare` of a shard's memory, and all together take `1 / memoryShare`.
     private static let dictionaryShare = 256
     private static let memoryShare = 32
     private static let dictionaryBytesMin = 4096
@@ -33,7 +33,7 @@ struct Compressor: ~Copyable {
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
     private(set) var statistics = CompressionStatistics()
-    /// By id.
+    /// The dictionaries, indexed by id.
     private var dictionaries = [ValueDictionary?](repeating: nil, count: Self.ids.upperBound + 1)
     /// The id of each tenant's dictionary that is not retired.
     private var current: [UInt32: Int] = [:]

@@ -25,7 +25,7 @@ extension ItemTable {
         return compress(record.payload, key: head.key, version: head.version, bytesMax: record.bodyBytes)
     }
 
-    /// Compresses a live record where it lies, if it shrinks. The rest of its place becomes a filler.
+    /// Compresses a live record in place, if it shrinks. The rest of its place becomes a filler.
     @inline(never)
     mutating func compressRecord(at location: UInt64, of head: Record, hash: UInt64) {
         let record = segments.record(location)

@@ -12,11 +12,11 @@ final class ValueDictionary {
     static var outputBytes: Int { 4096 }
     /// The memory that a dictionary takes beside its samples.
     static var overheadBytes: Int { streamBytes + outputBytes }
-    /// One sample takes at most one part in this many.
+    /// One sample takes at most `1 / sampleShare` of the dictionary.
     private static let sampleShare = 16
     /// The first half takes every value, and the second one in this many.
     private static let sampleInterval = 8
-    /// After so many failures in a row, only one in this many values of about that size is tried.
+    /// After this many failures in a row, only one in this many values of about that size is tried.
     private static let failuresMax = 32
     /// The savings are judged after so many values, tried or not. They are poor below this percentage, or 3/4 of the best.
     private static let windowAttempts = 4096
@@ -25,7 +25,7 @@ final class ValueDictionary {
     let tenant: UInt32
     /// The live records that name it.
     var references: Int
-    /// It compresses nothing more.
+    /// A retired dictionary only decompresses.
     var isRetired: Bool
     /// The lowest version among the items that were sampled.
     private(set) var oldestVersion: UInt64
@@ -36,7 +36,7 @@ final class ValueDictionary {
     /// LZ4's state with the samples loaded. Copying it is much faster than loading them.
     private let stream = UnsafeMutableRawPointer.allocate(byteCount: streamBytes, alignment: 64)
     private var offers = 0
-    /// By the bit length of the values' size.
+    /// Consecutive failures to compress, indexed by the bit length of the value's size.
     private var failures = [Int](repeating: 0, count: Int.bitWidth + 1)
     private var window = (attempts: 0, plainBytes: 0, savedBytes: 0)
     private var bestPercent = 0
@@ -58,7 +58,7 @@ final class ValueDictionary {
         stream.deallocate()
     }
 
-    /// What decompression needs. It never moves.
+    /// The samples, which decompression needs. Their address never changes.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(buffer) }
 
     var image: CompressionImage.Entry {

@@ -11,12 +11,12 @@ public final class DiskBatch {
     private static let gapBytesMax = 4096
     private static let spanBytesMax = 1 << 20
 
-    /// Those that have not been submitted, the next one last.
+    /// The reads that have not been submitted, the next one last.
     fileprivate var spans: [Span] = []
     private var waitingCount = 0
     private var memory: [UnsafeMutableRawBufferPointer] = []
     private var records: [UInt64: DiskRecord] = [:]
-    /// What its reads take.
+    /// The total size of the batch's reads.
     public let byteCount: Int
     /// Items whose bytes could not be read, or were not theirs.
     public private(set) var unreadable: [DiskItem] = []
@@ -44,7 +44,7 @@ public final class DiskBatch {
         }
     }
 
-    /// For bytes that are no records; see `bytes`.
+    /// Reads a range that holds no records; see `bytes`.
     init(_ range: Range<Int>) { (spans, waitingCount, byteCount) = ([Span(range: range)], 1, range.count) }
 
     deinit { for bytes in memory { bytes.deallocate() } }
@@ -54,7 +54,7 @@ public final class DiskBatch {
     /// Valid as long as the batch.
     public subscript(hash: UInt64) -> DiskRecord? { records[hash] }
 
-    /// What a batch of one range has read.
+    /// The result of a batch of one range.
     var bytes: UnsafeRawBufferPointer? { memory.first.map { UnsafeRawBufferPointer($0) } }
 
     fileprivate func take(_ bytes: UnsafeRawBufferPointer?, for span: Span) {

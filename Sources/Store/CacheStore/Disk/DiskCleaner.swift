@@ -17,7 +17,7 @@ public struct DiskCleaner {
 
     private enum Step {
         case readingSummary(DiskBatch)
-        /// With the entries that are still to be counted.
+        /// The region is being surveyed. The slice holds the entries that have not been counted yet.
         case surveying(RegionSurvey, ArraySlice<Stub.Fields>)
         case reviewing
         /// The items that are still to be copied, the next one last.
@@ -30,7 +30,7 @@ public struct DiskCleaner {
         /// The entries of the summary that are still to be reviewed.
         var stubs: ArraySlice<Stub.Fields> = []
         var treatment = RegionTreatment.keepAll
-        /// What may still be copied.
+        /// The bytes that may still be copied.
         var copyBytes = Int.max
     }
 
@@ -117,7 +117,7 @@ public struct DiskCleaner {
         return bytes > indexBytesMax
     }
 
-    /// One of each shard. False if there are none.
+    /// Drops one unconfirmed slice of each shard. Returns false if there are none.
     private mutating func dropUnconfirmedSlices(_ withShard: ShardVisitor) -> Bool {
         var hasDropped = false
         for shard in 0..<shardCount { withShard(shard) { if $0.dropUnconfirmedSlice() { hasDropped = true } } }

@@ -56,7 +56,7 @@ public struct DiskConfiguration: Hashable, Sendable {
     /// Items that take more on the disk are evicted.
     public var recordBytesMax: Int { min(regionBytes / 2, bufferBytes / 2, Stub.recordBytesMax) }
 
-    /// What the tier takes of the store's memory, apart from stubs.
+    /// The tier's share of the store's memory, apart from stubs.
     public var memoryBytes: Int { bufferBytes + regionCount * MemoryLayout<Region>.stride }
 
     func offset(ofRegion region: Int) -> Int { Self.blockBytes + region * regionBytes }

@@ -7,7 +7,7 @@ struct DiskHeader: Equatable {
     private static let magic = Array("henge-disk 1\n".utf8)
 
     var owner: NodeID
-    /// Drawn anew whenever the node discards its items. Summaries with another one do not count.
+    /// A random id that changes whenever the node discards its items. Summaries with another id are ignored.
     var fileID: UInt64
     var regionCount: Int
     var regionBytes: Int
@@ -97,7 +97,7 @@ struct RegionSummary {
         DiskConfiguration.wholeBlocks(recordCount * entryBytes + footerBytes)
     }
 
-    /// Its bytes in the file.
+    /// The summary's byte range in the file.
     static func range(ofRegion region: Int, recordCount: Int, _ configuration: DiskConfiguration) -> Range<Int> {
         let end = configuration.offset(ofRegion: region + 1)
         return (end - min(byteCount(recordCount: recordCount), configuration.regionBytes))..<end

@@ -8,7 +8,7 @@ public protocol DiskHost: PoolLock {
     func read(at offset: Int, into bytes: UnsafeMutableRawBufferPointer) -> Bool
 }
 
-/// Whole blocks that the shell is to write. The bytes are aligned, and valid until `DiskLog.finishWrite`.
+/// Whole blocks that the shell must write. The bytes are aligned, and valid until `DiskLog.finishWrite`.
 public struct DiskWrite {
     public let offset: Int
     public let bytes: UnsafeRawBufferPointer
@@ -16,7 +16,7 @@ public struct DiskWrite {
     public let syncsFirst: Bool
 }
 
-/// A range of the file that the shell is to read. It is not aligned.
+/// A range of the file that the shell must read. It is not aligned.
 public struct DiskRead: Sendable {
     public let id: UInt64
     public let offset: Int

@@ -10,7 +10,7 @@ struct DiskImage: Sendable {
     /// A checkpoint does not wait for the disk: the next process makes these writes.
     var writes: [WriteQueue.Saved] = []
     var budget = WriteBudget(bytesPerDay: 0)
-    /// It was made from the file's summaries. Such an image is never stored.
+    /// The image was made from the file's summaries. Such an image is never stored.
     var isRecovered = false
 
     /// The image for a file that has grown, or has lost its end.

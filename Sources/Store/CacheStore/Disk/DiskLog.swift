@@ -45,7 +45,7 @@ public final class DiskLog: @unchecked Sendable {
         let region: Int
         let position: UInt64
         let summary: Range<Int>
-        /// Whether all its items are to be copied. Otherwise a `RegionSurvey` decides.
+        /// Whether all of the region's items must be copied. Otherwise a `RegionSurvey` decides.
         let keepsAll: Bool
     }
 
@@ -73,14 +73,14 @@ public final class DiskLog: @unchecked Sendable {
     private var label: DiskLabel?
     private var budget: WriteBudget
     private var credit: CopyCredit
-    /// From `begin` until `freeze`.
+    /// True from `begin` until `freeze`.
     private var isRunning = false
     private var isEnabled = false
     private var isFailing = false
     /// When a write last completed, or the log was last seen to keep up.
     private var progressAt = Instant.distantFuture
     private var unixMilliseconds: UInt64 = 0
-    /// Only the counters of events are kept in it.
+    /// Only the event counters of this value are maintained.
     private var counters = DiskStatistics()
 
     /// - Parameter seed: must differ between all processes that ever use the file.
@@ -167,10 +167,10 @@ public final class DiskLog: @unchecked Sendable {
         }
     }
 
-    /// Whether it takes records.
+    /// Sets whether the log accepts records.
     package func setEnabled(_ isEnabled: Bool) { locked { self.isEnabled = isEnabled } }
 
-    /// Says which branch all items of the store belong to; nil while that is unknown. Nothing is cleaned meanwhile.
+    /// Sets the branch that all items of the store belong to; nil while that is unknown. Nothing is cleaned meanwhile.
     package func setLabel(_ label: DiskLabel?) {
         locked {
             if label?.branch != self.label?.branch { closeRegion() }
@@ -288,7 +288,7 @@ public final class DiskLog: @unchecked Sendable {
         locked { backlog == .none || !isRunning || !isEnabled || hasStopped(now) ? .none : backlog }
     }
 
-    /// Whether it works and is not behind.
+    /// Whether the log works and is not behind.
     public var keepsUp: Bool { locked { isRunning && isEnabled && !isFailing && backlog == .none } }
 
     private var backlog: Pressure {
@@ -300,12 +300,12 @@ public final class DiskLog: @unchecked Sendable {
         isFailing || (backlog != .none && now.milliseconds(since: progressAt) >= Self.stallMilliseconds)
     }
 
-    /// Has the buffered records written although they are few.
+    /// Queues the buffered records for writing, however few they are.
     func flush() { locked { queue.seal() } }
 
     // MARK: The writer
 
-    /// What to write next. `finishWrite` must follow before the next call.
+    /// Returns the next write. `finishWrite` must follow before the next call.
     public func takeWrite() -> DiskWrite? {
         locked {
             guard isRunning else { return nil }
@@ -339,8 +339,8 @@ public final class DiskLog: @unchecked Sendable {
         }
     }
 
-    /// In place of `finishWrite`, if the sync before a write has failed. The kernel may have dropped what was written since the
-    /// last one, and a second sync would not say so. The region of those records is therefore given up.
+    /// Replaces `finishWrite` if the sync before a write has failed. The kernel may have dropped the data written since
+    /// the last sync, and a second sync would not report that. The region of those records is therefore abandoned.
     public func failSync() {
         locked {
             guard let region = queue.finish().summaryOf else { preconditionFailure("only a summary follows a sync") }

@@ -61,7 +61,7 @@ public struct DiskRecord {
     /// shows a fetch.
     var inheritedFrequency: UInt8 { start.load(fromByteOffset: 36, as: UInt8.self) & Self.inheritedBit == 0 ? 0 : 1 }
 
-    /// The item, with what its stub and slot say now.
+    /// The item, with the current metadata of its stub and slot.
     func view(_ stub: Stub.Fields, frequency: UInt8) -> ItemView {
         let access = start.loadUnaligned(fromByteOffset: 32, as: UInt32.self)
         let bits = start.load(fromByteOffset: 36, as: UInt8.self)

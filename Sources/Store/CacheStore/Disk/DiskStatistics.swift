@@ -1,10 +1,10 @@
 /// What a `DiskLog` holds, and what has happened to it in this process. `StoreStatistics` counts its items.
 public struct DiskStatistics: Hashable, Sendable {
     public enum State: Sendable {
-        /// It takes no items: the cluster is not at version 3 yet, or the process is about to end.
+        /// The tier accepts no items: the cluster is not at version 3 yet, or the process is about to end.
         case waiting
         case working
-        /// It has made no progress for a second. Writers are no longer throttled, and items are evicted.
+        /// The tier has made no progress for a second. Writers are no longer throttled, and items are evicted.
         case stalled
         /// The same because the last write has failed.
         case failing
@@ -12,9 +12,9 @@ public struct DiskStatistics: Hashable, Sendable {
 
     public enum Start: Sendable {
         case blank
-        /// With the items of a checkpoint.
+        /// The tier started with the items of a checkpoint.
         case continued
-        /// With the items that the file's summaries name.
+        /// The tier started with the items that the file's summaries name.
         case recovered
         /// A checkpoint had items on a disk, and the file did not match it.
         case discarded
@@ -23,7 +23,7 @@ public struct DiskStatistics: Hashable, Sendable {
     public var state = State.waiting
     public var start = Start.blank
     public var sizeBytes = 0
-    /// Of the regions in use, and of the records in them that have a stub.
+    /// The bytes of the regions in use, and of the records in them that have a stub.
     public var usedBytes = 0
     public var liveBytes = 0
     /// Bytes that wait to be written.

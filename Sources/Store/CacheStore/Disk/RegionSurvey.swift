@@ -1,7 +1,7 @@
 /// What the `DiskCleaner` does with the live items of a region. To keep an item is to copy it.
 enum RegionTreatment {
     case keepAll
-    /// Only the stubs of unconfirmed slices go; see `KeptSlices`.
+    /// Only the stubs of unconfirmed slices are removed; see `KeptSlices`.
     case keepConfirmed
     /// Items that were read lose one read, and the others are evicted.
     case keepRead
@@ -10,7 +10,7 @@ enum RegionTreatment {
     case skip
 }
 
-/// What lives in the oldest region, which decides how it is cleaned.
+/// A count of the live items in the oldest region, which decides how it is cleaned.
 struct RegionSurvey {
     var unconfirmedBytes = 0
     /// The bytes of the other items that were read.

@@ -5,12 +5,12 @@ struct Region: Sendable {
     /// Images store the raw value.
     enum State: UInt8 {
         case free
-        /// Its summary has not been written yet.
+        /// The region's summary has not been written yet.
         case writing
         case full
-        /// Its summary is unreadable, so the shards search for its stubs.
+        /// The region's summary is unreadable, so the shards search for its stubs.
         case lost
-        /// It has no live records. Its summary is still to be wiped, so that a recovery does not load it.
+        /// The region has no live records. Its summary must still be erased, so that a recovery does not load it.
         case dead
     }
 
@@ -21,7 +21,7 @@ struct Region: Sendable {
     /// Unix milliseconds.
     var openedAt: UInt64 = 0
     var recordCount: UInt32 = 0
-    /// Of all its records, and of those that have a stub.
+    /// The bytes of all the region's records, and of those that have a stub.
     var usedBytes: UInt32 = 0
     var liveBytes: UInt32 = 0
     var state = State.free
@@ -29,7 +29,7 @@ struct Region: Sendable {
 
 /// The regions of the file, and their transitions.
 struct RegionTable {
-    /// A region is *sparse* if less than this part of its records lives, in hundredths.
+    /// A region is *sparse* if less than this percentage of its records is live.
     static let sparseBelow = 75
 
     private(set) var rows: [Region]
@@ -115,7 +115,7 @@ struct RegionTable {
 
     // MARK: Candidates for cleaning
 
-    /// The sparse region in which least lives.
+    /// The sparse region with the fewest live bytes.
     var sparsest: Int? {
         let sparse = rows.indices.lazy.filter {
             rows[$0].state == .full && Int(rows[$0].liveBytes) * 100 < Int(rows[$0].usedBytes) * Self.sparseBelow
@@ -123,8 +123,9 @@ struct RegionTable {
         return sparse.min { rows[$0].liveBytes < rows[$1].liveBytes }
     }
 
-    /// The region in which least lives, if that is less than a quarter of its size. One that a restart has closed early, or
-    /// that is mostly padding, need not be sparse. A region that ran out of room has more, so copying always gains space.
+    /// The region with the fewest live bytes, if they are less than a quarter of its size. One that a restart has
+    /// closed early, or that is mostly padding, need not be sparse. A region that ran out of room has more, so copying
+    /// always gains space.
     func nearlyEmpty(regionBytes: Int) -> Int? {
         full.lazy.filter { Int(rows[$0].liveBytes) < regionBytes / 4 }.min { rows[$0].liveBytes < rows[$1].liveBytes }
     }

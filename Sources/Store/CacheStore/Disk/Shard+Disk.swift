@@ -84,7 +84,7 @@ extension Shard {
         }
         (items.counters.totalItems, items.counters.promotions) = (totalItems, items.counters.promotions &+ 1)
         if !isRead { items.record(slot.pointee).noteAccess(item.lastAccess, isRead: false) }
-        // With a frequency of 0, it would be evicted as soon as a replica evicts it.
+        // With a frequency of 0, the item would be evicted as soon as a replica evicts it.
         if item.frequency > 0, Slot.frequency(slot.pointee) == 0 { slot.pointee &+= 1 &<< Slot.frequencyShift }
     }
 
@@ -138,7 +138,7 @@ extension Shard {
         }
     }
 
-    /// Treats the item of a summary's entry, and returns it if it is to be copied.
+    /// Applies the treatment to the item of a summary's entry. Returns the item if it must be copied.
     mutating func review(_ entry: Stub.Fields, _ treatment: RegionTreatment, now: Now) -> DiskItem? {
         guard let disk = items.disk else { return nil }
         guard let slot = items.locateStub(entry.hash, at: entry.range) else {

@@ -22,7 +22,7 @@ extension Shard {
         return LostItem(hash: hash, version: stub.version, bytes: stub.recordBytes)
     }
 
-    /// The hash of an item that `advance` has found lost. It is found again as long as it stays so.
+    /// The hash of an item that `advance` has found lost. Each sweep reports the item until it is repaired.
     public mutating func takeLostHash() -> UInt64? { stubSweep.takeFound() }
 
     /// Stores another node's copy, if exactly that version is lost here.

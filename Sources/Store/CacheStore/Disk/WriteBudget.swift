@@ -8,7 +8,7 @@ struct WriteBudget: Sendable {
 
     /// 0 is unlimited.
     var bytesPerDay: Int
-    /// What is missing from a full bucket, as of `creditedAt`.
+    /// The bytes that are missing from a full bucket, as of `creditedAt`.
     private(set) var spentBytes = 0
     /// Unix milliseconds.
     private(set) var creditedAt: UInt64 = 0

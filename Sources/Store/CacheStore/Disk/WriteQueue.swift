@@ -15,7 +15,7 @@ struct WriteQueue: ~Copyable {
     private struct Write {
         var offset: Int
         var bytes: UnsafeMutableRawBufferPointer
-        /// Where it ends in the ring; nil if the bytes are an allocation of their own.
+        /// The end of the bytes in the ring; nil if the bytes are an allocation of their own.
         var ringEnd: Int?
         var summaryOf: Int?
 
@@ -53,7 +53,7 @@ struct WriteQueue: ~Copyable {
 
     // MARK: Adding
 
-    /// Lets the following records begin at a block of the file.
+    /// Makes the following records begin at a block of the file.
     mutating func seek(to offset: Int) {
         seal()
         cursor = offset
@@ -135,7 +135,7 @@ struct WriteQueue: ~Copyable {
         return DiskWrite(offset: first.offset, bytes: bytes, syncsFirst: first.summaryOf != nil)
     }
 
-    /// What `take` has returned is written.
+    /// Records that the bytes from `take` have been written.
     mutating func finish() -> (bytes: Int, summaryOf: Int?) {
         let (before, region) = (pendingBytes, writes.first?.summaryOf)
         for write in writes.prefix(takenCount) {

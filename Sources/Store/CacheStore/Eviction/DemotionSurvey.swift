@@ -18,7 +18,7 @@ struct DemotionSurvey {
         return usesLeft < 0 ? findLargeItems(segments, bytesMin: bytesMin) != nil : hasEnough
     }
 
-    /// Estimates anew, and returns the sampled segment with the most large items. Nil if the shard has too few.
+    /// Renews the estimate, and returns the sampled segment with the most large items. Nil if the shard has too few.
     mutating func findLargeItems(_ segments: SegmentTable, bytesMin: Int) -> UInt32? {
         let step = max(1, segments.rowCount / Self.sampledSegments)
         var (sampled, percents, best) = (0, 0, (percent: 0, segment: SegmentTable.none))

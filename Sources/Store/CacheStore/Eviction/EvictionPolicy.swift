@@ -23,7 +23,7 @@ struct EvictionPolicy: Sendable {
     /// An item counts as tiny if the mean is more than this many times its size.
     private static let tinyFactor = 4
 
-    /// By how many times an item's own share an event moves a share.
+    /// The change of a share for each event, as a multiple of the item's own share.
     private enum Weight {
         static let mainEvictionOnIdle = 1.5
         static let smallEvictionOnIdle = -2.0
@@ -38,11 +38,11 @@ struct EvictionPolicy: Sendable {
     let protectsUnread: Bool
     /// The share that the small pool may have because the main pool's items are not read again.
     private var idleShare = Self.initialIdleShare
-    /// What it may have beyond its least share because its items are wanted after their eviction.
+    /// The share that the small pool may have above its minimum, because its items are requested after their eviction.
     private var lateShare = 0.0
     private var unreadRun = 0.0
 
-    // From `observe`.
+    // `observe` sets the following properties.
     private var smallShare = 1.0
     private var meanBytes = 1
     private var sharePerItem = 0.0
@@ -59,7 +59,7 @@ struct EvictionPolicy: Sendable {
         (sharePerItem, sharePerByte) = (1 / Double(max(1, itemCount)), 1 / Double(max(1, itemBytes)))
     }
 
-    /// After a restart the small pool keeps the share that it has, until events say otherwise.
+    /// After a restart the small pool keeps the share that it has, until events change it.
     mutating func adoptObservedShare() {
         if smallShare < 1 { moveIdleShare(by: max(0, smallShare - idleShare)) }
     }
@@ -100,7 +100,7 @@ struct EvictionPolicy: Sendable {
     /// Counts an item that is kept, and returns its new frequency.
     mutating func keep(frequency: UInt8, isMain: Bool, bytes: Int, draw: UInt64) -> UInt8 {
         if isMain { return aged(frequency, bytes: bytes, draw: draw) }
-        // One more pass for each further factor by which it is tiny.
+        // The item gets one more pass for each further `tinyFactor` by which it is smaller than the mean.
         let ratio = protectsUnread ? meanBytes / (bytes * Self.tinyFactor * Self.tinyFactor) : 0
         let passes: UInt8 = ratio >= Self.tinyFactor ? 2 : ratio >= 1 ? 1 : 0
         guard frequency > 0 else { return passes }
@@ -140,7 +140,7 @@ struct EvictionPolicy: Sendable {
 
     /// Counts the first miss of a ghost's key.
     ///
-    /// - Parameter weight: for how many misses it stands.
+    /// - Parameter weight: the number of misses that this one represents.
     mutating func noteMiss(of ghost: Ghost, weight: Int) {
         moveLateShare(for: ghost, items: weight)
         if !ghost.contains(.fromMain) { moveUnreadRun(by: Weight.readOnScan * Double(weight) * sharePerItem) }

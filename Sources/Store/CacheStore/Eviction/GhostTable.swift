@@ -2,7 +2,7 @@
 struct Ghost: OptionSet {
     let rawValue: UInt16
 
-    /// It has left the main pool. Such a ghost only measures that pool's use, and admits nothing.
+    /// The item was evicted from the main pool. Such a ghost only measures that pool's use, and admits nothing.
     static var fromMain: Ghost { Ghost(rawValue: 1) }
     /// A read has missed it since.
     static var missed: Ghost { Ghost(rawValue: 2) }

@@ -12,7 +12,7 @@ public struct MiniatureCache: Sendable {
         func isExpired(_ unixSeconds: UInt32) -> Bool { expiry != 0 && expiry <= unixSeconds }
     }
 
-    /// It is outdated if the item or ghost of its hash has another serial.
+    /// An entry is outdated if the item or ghost of its hash has another serial.
     private struct Entry {
         var hash: UInt64
         var serial: UInt32
@@ -39,7 +39,7 @@ public struct MiniatureCache: Sendable {
     private var clock: UInt32 = 0
     private var swept: (clock: UInt32, unixSeconds: UInt32) = (0, 0)
 
-    /// It evicts at either limit, so `itemsMax` bounds its own memory.
+    /// The cache evicts at either limit, so `itemsMax` bounds its own memory.
     public init(capacityBytes: Int, itemsMax: Int) { (self.capacityBytes, self.itemsMax) = (capacityBytes, itemsMax) }
 
     public var itemCount: Int { items.count }

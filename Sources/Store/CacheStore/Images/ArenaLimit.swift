@@ -4,7 +4,7 @@ struct ArenaLimit {
     fileprivate static let recordBlocksMax = 2
 
     let bytes: Int
-    /// At least so many blocks are left. Counting them takes a look at every shard.
+    /// A lower bound on the blocks that are left. An exact count has to visit every shard.
     private var blocksLeft = 0
 
     init(bytes: Int) { self.bytes = bytes }
@@ -37,7 +37,7 @@ extension StoreImage {
         return shards.reduce(0) { $0 + $1.stubs.indexBytes } / 8 * 9 + openBlocks * layout.segmentBytes
     }
 
-    /// By slice.
+    /// The number of items in each slice.
     package var itemCounts: [UInt32] { shards.flatMap { $0.slices.map(\.count) } }
 
     /// The disk's file could not be synced after the image was taken.

@@ -12,7 +12,7 @@ public struct FirstStoreFormat: Sendable {
     private static let pageBytes = 64
 
     public let layout: StoreLayout
-    /// From one region to the next, in bytes.
+    /// The distance from one region to the next, in bytes.
     public let regionStride: Int
     /// Names these settings of format 1, and the hash function of keys.
     public let format: UInt64
@@ -67,7 +67,7 @@ public struct FirstStoreFormat: Sendable {
         arena: some ArenaReader,
         unixMilliseconds: UInt64
     ) throws(MalformedBytes) -> ShardImage {
-        // Whatever is skipped follows from the tables, or begins anew.
+        // The skipped fields are derived from the tables, or reset.
         var oldest: [UInt32] = []
         for _ in 0..<4 {
             oldest.append(try reader.integer())

@@ -1,11 +1,12 @@
-/// What a shard has yet to settle about the slices that an earlier process has left.
+/// A shard's unfinished work on the slices that it inherited from an earlier process.
 struct KeptSlices {
-    /// Slices whose stubs are from a recovery, and that no resync has looked at. Many of their items may be deleted ones,
-    /// and the resync fetches those that are missing, so they are the first to go, and no other node hears of that.
+    /// Slices whose stubs are from a recovery, and that no resync has looked at. Many of their items may be deleted
+    /// ones, and the resync fetches those that are missing, so they are evicted first, and without a report to other
+    /// nodes.
     fileprivate var unconfirmed: Set<Int> = []
-    /// Those of them that have not been dropped, the next one last.
+    /// The unconfirmed slices that have not been dropped, the next one last.
     fileprivate var droppable: [Int] = []
-    /// By slice, how many items had no room in the saved store.
+    /// The number of items that did not fit into the saved store, by slice.
     fileprivate var unsavedCounts: [Int: UInt32] = [:]
 
     func isUnconfirmed(_ slice: Int) -> Bool { unconfirmed.contains(slice) }

@@ -66,7 +66,7 @@ struct StoreBuilder: ~Copyable {
         }
     }
 
-    /// - Parameter disk: what the stubs point into. Its live bytes are counted anew.
+    /// - Parameter disk: the log that the stubs point into. Its live bytes are recounted.
     func image(disk: DiskImage?) -> StoreImage {
         var image = StoreImage(of: pool, shards: (0..<pool.layout.shardCount).map { shards[$0].image })
         guard var disk else { return image }

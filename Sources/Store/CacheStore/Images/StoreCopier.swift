@@ -111,7 +111,7 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
 
     mutating func copy(_ number: Int, of shard: Int, now: Now) throws(MalformedBytes) {
         let row = rows[shard][number]
-        // It had only chunks, which were read with their heads.
+        // The segment had only chunks, which were read with their heads.
         guard row.live > 0, let start = segment.baseAddress else { return }
         try arena.read(at: old.layout.offset(of: Int(row.block)), into: .init(rebasing: segment[..<Int(row.used)]))
         var offset = 0

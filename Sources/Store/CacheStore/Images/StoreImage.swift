@@ -36,10 +36,10 @@ struct SegmentImage: Sendable {
     }
 }
 
-/// What a shard has outside the arena. Counters, ghosts and the reports for other nodes are left out.
+/// A shard's state outside the arena. Counters, ghosts and the reports for other nodes are left out.
 public struct ShardImage: Sendable {
     var slices: [SliceRow]
-    /// Those of one role are in the order in which they were opened.
+    /// Segments of one role are in the order in which they were opened.
     var segments: [SegmentImage]
     /// None for an empty index.
     var pages: [Page]
@@ -59,7 +59,7 @@ public struct ShardImage: Sendable {
 }
 
 extension Shard {
-    /// It is valid only while nothing changes the shard's segments.
+    /// The image is valid only while nothing changes the shard's segments.
     public var image: ShardImage { items.image }
 }
 
@@ -83,7 +83,7 @@ public struct StoreImage: Sendable {
     public let memoryBytes: Int
     let capacity: Int
     var shards: [ShardImage]
-    /// What the stubs point into.
+    /// The disk log that the stubs point into.
     var disk: DiskImage?
 
     /// Ends this process's use of the pool's disk.
@@ -148,7 +148,8 @@ public struct StoreImage: Sendable {
                     for number in [share.items, share.bytes] { buffer.appendInteger(number) }
                 }
                 buffer.appendBlock { for segment in shard.segments { segment.append(to: &$0) } }
-                // Only a store with a disk has more. The first shard's block carries what concerns all.
+                // Only a store with a disk has further fields. Those that all shards share are in the first shard's
+                // block.
                 guard let disk else { return }
                 for count in [shard.stubs.count, shard.stubs.bytes, shard.stubs.diskBytes] {
                     buffer.appendInteger(count)
@@ -158,7 +159,7 @@ public struct StoreImage: Sendable {
         }
     }
 
-    /// Those that have expired or were flushed, and are not yet swept, count too.
+    /// Includes expired and flushed items that have not been swept yet.
     public var itemCount: Int { shards.reduce(0) { $0 + $1.slices.reduce(0) { $0 + Int($1.count) } } }
 
     /// The blocks in use, in ascending order.

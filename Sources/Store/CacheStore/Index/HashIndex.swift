@@ -40,7 +40,7 @@ struct HashIndex {
     /// The two halves of a page are merged if they have no more slots in use than this.
     private static let mergedMax = 336
 
-    /// Those of the `SegmentTable`.
+    /// The segment addresses of the `SegmentTable`.
     var addresses: SegmentAddresses
     private(set) var pages: PageDirectory
     private let depthMax: Int
@@ -134,7 +134,7 @@ struct HashIndex {
         Prefetch.read(bucket + (page.isSpilled(index) ? Self.bucketSlots : 0))
     }
 
-    /// What most likely is the slot of a hash: one with its tag in the first two buckets. Looks at no record.
+    /// The probable slot of a hash: one with its tag in the first two buckets. No record is read.
     @inline(__always)
     func likelySlot(_ hash: UInt64) -> UInt64? {
         let position = position(hash)
@@ -432,7 +432,7 @@ struct HashIndex {
         return segments.freeCount > free
     }
 
-    /// Lets a page that uses less than three eighths of its slots give extents back.
+    /// Frees extents of a page that uses less than three eighths of its slots.
     private mutating func shrink(_ page: PagePointer, segments: inout SegmentTable) {
         let (count, needed) = (Int(page.pointee.count), Self.extents(for: Int(page.pointee.count)))
         guard count < page.pointee.slotCount * 3 / 8, needed < Int(page.pointee.extentCount) else { return }

@@ -26,7 +26,7 @@ struct Page: BitwiseCopyable, Sendable {
 
     var bucketCount: Int { Int(extentCount) &* HashIndex.extentBuckets }
     var slotCount: Int { bucketCount &* HashIndex.bucketSlots }
-    /// From this count on the page grows: seven eighths.
+    /// The count at which the page grows: seven eighths of its slots.
     var growsAt: Int { slotCount &- slotCount / 8 }
     var hasSpilled: Bool { spilledLow | spilledHigh != 0 }
 

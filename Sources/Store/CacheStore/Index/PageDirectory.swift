@@ -17,7 +17,7 @@ struct PageDirectory {
     private var groups: UnsafeMutableBufferPointer<UnsafeMutableRawPointer> = .allocate(capacity: 1)
     private(set) var count = 0
 
-    /// It must get pages for all positions before it is used.
+    /// The caller must assign pages to all positions before it uses the directory.
     init(rootBits: Int) {
         self.rootBits = rootBits
         root = .allocate(capacity: 1 << rootBits)
@@ -82,7 +82,7 @@ struct PageDirectory {
         if count % Self.groupPages == 0 { groups[count / Self.groupPages].deallocate() }
     }
 
-    /// Lets all positions of a page's range find it.
+    /// Points all positions of a page's range at that page.
     func assign(_ page: PagePointer) {
         let depth = Int(page.pointee.depth)
         var (entries, bits, passed) = (root, rootBits, 0)

@@ -37,7 +37,7 @@ enum Slot {
     @inline(__always)
     static func isStub(_ slot: UInt64) -> Bool { slot & kindMask == 0 }
 
-    /// Whether it is an item of the small or the main pool.
+    /// Whether the slot holds an item of the small or the main pool.
     @inline(__always)
     static func isInMemory(_ slot: UInt64) -> Bool { (slot &>> kindShift &- 1) & 2 == 0 }
 

@@ -4,13 +4,13 @@ public import ClusterCore
 struct MemoryReport {
     /// The shard needs scarce blocks, or evicts.
     struct Demand {
-        /// For how many segments since the last report.
+        /// Segments that the shard has needed since its last report.
         var segments = 0
         var isResync = false
     }
 
     var segmentCount: Int
-    /// Those of them that hold stubs and their slots, which eviction does not free.
+    /// The segments that hold stubs and their slots, which eviction does not free.
     var pinnedCount = 0
     var gapBytes: Int
     /// How long ago the items that it would evict next were queued; nil if it has none.
@@ -114,7 +114,7 @@ extension Shard {
     ///
     /// - Returns: see `Cleaner.surrender`.
     mutating func surrender(_ count: Int, evictsUntil: UInt64?, prefersCompaction: Bool, now: Now) -> Int? {
-        // What the disk cannot take now would be evicted.
+        // Items that the disk cannot take now would be evicted.
         if let disk = items.disk, disk.pressure(now: now.instant) != .none { return nil }
         releaseLimbo()
         let before = exchange(&cleaner.prefersCompaction, with: prefersCompaction)

@@ -2,14 +2,14 @@ import ClusterCore
 
 /// The segments of a shard to which records are appended.
 struct OpenSegments {
-    /// Those of the small or the main pool.
+    /// The open segments of the small or the main pool.
     private struct Pool {
-        /// For items that never expire.
+        /// The segment for items that never expire.
         var lasting = SegmentTable.none
         var windows: OpenWindows
     }
 
-    /// One part in this many of a shard's segments may be open for items that expire, and at least a few.
+    /// `1 / expiringShare` of a shard's segments, and at least a few, may be open for items that expire.
     private static let expiringShare = 16
     private static let expiringMin = 3
 
@@ -150,7 +150,7 @@ struct OpenSegments {
         return segments.append(bytes, to: stubs)
     }
 
-    /// Closes a segment, which frees it if nothing lives in it.
+    /// Closes a segment, which frees it if it has no live records.
     mutating func close(_ segment: UInt32, _ segments: inout SegmentTable) {
         let open = open(segments.rows[Int(segment)].role == .main ? .main : .small)
         if segment == tombstones {
@@ -169,7 +169,7 @@ struct OpenSegments {
         segments.close(segment)
     }
 
-    /// Frees the open segments of items in which nothing lives.
+    /// Frees the open item segments that have no live records.
     mutating func closeEmpty(_ segments: inout SegmentTable) {
         closeIfEmpty(stubs, &segments)
         if stubs == SegmentTable.none { closeIfEmpty(nextStubs, &segments) }

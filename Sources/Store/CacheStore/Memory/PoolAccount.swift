@@ -48,7 +48,7 @@ struct PoolAccount {
         demand = MemoryReport.Demand(segments: before.segments + segments, isResync: before.isResync || isResync)
     }
 
-    /// Returns the free segments that the shard does not need for cleaning, and tells how many those were.
+    /// Gives back the free segments that the shard does not need for cleaning. Returns their number.
     @discardableResult
     func returnSurplus(of items: inout ItemTable, keepsBatch: Bool) -> Int {
         let (before, isUnused) = (items.segments.count, items.segments.freeCount == items.segments.count)

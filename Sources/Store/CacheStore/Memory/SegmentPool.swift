@@ -12,9 +12,9 @@ public protocol PoolLock: AnyObject, Sendable {
 public final class SegmentPool: @unchecked Sendable {
     /// Why a shard asks for blocks.
     enum Need {
-        /// It has few free segments, and could clean one instead.
+        /// The shard has few free segments, and could clean one instead.
         case convenient
-        /// It would have to evict.
+        /// The shard would have to evict.
         case urgent
     }
 
@@ -26,11 +26,11 @@ public final class SegmentPool: @unchecked Sendable {
     /// The most blocks that all shards together may have, and what that is per shard.
     let capacity: Int
     let evenShare: Int
-    /// So many blocks are kept for each shard, so that it can always store the largest value.
+    /// The number of blocks that are reserved for each shard, so that it can always store the largest value.
     let guaranteed: Int
     /// Each shard's part of the tables that count towards the memory limit.
     let tableBytes: Int
-    /// Where the shards demote their items to.
+    /// The log to which the shards demote their items.
     let disk: DiskLog?
     /// The offset up to which the file has the image's records. The shards discard the stubs that point further.
     let keptDiskBytes: Int
@@ -46,7 +46,7 @@ public final class SegmentPool: @unchecked Sendable {
     private var lent: [Int]
     /// `capacity`, less the blocks that are lent or guaranteed. Negative after the memory was reduced.
     private var spare: Int
-    /// So many spare blocks are only for the shards of `isFavored`.
+    /// The number of spare blocks that are reserved for the shards in `isFavored`.
     private var setAside = 0
     private var isFavored: [Bool]
     /// Blocks that were returned. They are lent first, so that memory is touched only when it is needed.

@@ -19,7 +19,7 @@ struct SegmentRow {
 
     /// The Unix millisecond at which it was opened.
     var openedAt: UInt64 = 0
-    /// The block of the arena that it lies in; `none` if the row has no memory.
+    /// The block of the arena that holds the segment; `none` if the row has no memory.
     var block = SegmentTable.none
     /// Bytes written so far; of an index segment, extents that are in use.
     var used: UInt32 = 0
@@ -37,7 +37,7 @@ struct SegmentRow {
     var role = Role.free
     /// Records are still appended to it.
     var isOpen = false
-    /// It was opened for items that expire.
+    /// The segment was opened for items that expire.
     var isExpiring = false
     /// A cursor points into it. A segment of items is then not freed with its last record.
     var hasCursor = false
@@ -74,7 +74,7 @@ struct SegmentAddresses {
 struct SegmentTable {
     /// No segment, or no block.
     static let none = UInt32.max
-    /// A closed segment is *sparse* if less than this part of it lives, in hundredths.
+    /// A closed segment is *sparse* if less than this percentage of it is live.
     static let sparseBelow = 75
     private static let rowsMin = 64
 
@@ -219,7 +219,7 @@ struct SegmentTable {
         return segment
     }
 
-    /// Nothing more is appended to a segment.
+    /// Closes a segment to further appends.
     mutating func close(_ segment: UInt32) {
         precondition(rows[Int(segment)].isOpen, "segment \(segment) is not open")
         rows[Int(segment)].isOpen = false
@@ -364,7 +364,7 @@ struct SegmentTable {
         return nil
     }
 
-    /// The sparse segment of items in which least lives.
+    /// The sparse item segment with the fewest live bytes.
     mutating func findSparsest() -> UInt32? {
         guard mayHaveSparse else { return nil }
         var (found, least) = (nil as UInt32?, sparseBytes)

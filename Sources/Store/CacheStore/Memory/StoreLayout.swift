@@ -20,7 +20,7 @@ public struct StoreLayout: Hashable, Sendable {
     static let segmentsMin = 8
     /// A slot cannot point further.
     static let shardBytesMax = 1 << 36
-    /// By what factor the segments may be smaller or larger than those of an empty store with the same settings.
+    /// The factor by which the segments may be smaller or larger than those of an empty store with the same settings.
     private static let segmentFactorMax = 4
 
     /// The layout of an empty store.
