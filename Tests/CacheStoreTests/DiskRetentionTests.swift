@@ -162,7 +162,7 @@ import Testing
 
     /// With 20 regions the disk is the limit, and with 128 the index.
     @Test(arguments: [20, 128])
-    func `after a crash, unconfirmed stubs give way first, and no other node hears of it`(regions: Int) {
+    func `after a crash, unconfirmed stubs are evicted first, without a report to other nodes`(regions: Int) {
         let tier = TieredStore(regions: regions)
         let (count, added) = regions == 20 ? (1100, 600) : (1500, 800)
         tier.fill(0..<count, bytes: 300)

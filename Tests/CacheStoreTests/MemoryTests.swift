@@ -19,7 +19,7 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    @Test func `evictions are counted by the age of what went`() {
+    @Test func `evictions are counted by the item's age`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 256 << 10))
         for index in 0..<8000 {
             _ = bench.run(Request(.set, "k\(index)", "value"), at: index < 100 ? 1_000_000 : 1_030_000)
@@ -44,7 +44,7 @@ import Testing
         #expect(gone.allSatisfy { bench.peeked("k\($0)") != nil })
     }
 
-    @Test func `a ghost table remembers the latest and forgets what it was asked for`() {
+    @Test func `a ghost table keeps the latest keys, and a lookup removes its key`() {
         let sets = 500
         let memory = UnsafeMutableRawPointer.allocate(byteCount: sets * GhostTable.setBytes, alignment: 64)
         memset(memory, 0, sets * GhostTable.setBytes)
@@ -93,7 +93,7 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    @Test func `the slot that is asked for ahead is the one that is found, in the bucket or behind it`() {
+    @Test func `the prefetched slot is the one that a lookup finds, in its bucket or the next`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 16 << 20))
         let count = 30_000
         var found = 0
@@ -113,7 +113,7 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    @Test func `a page of a hash that many keys share gives up an item rather than a store`() {
+    @Test func `a page full of colliding keys evicts an item instead of failing a write`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 4 << 20))
         let hash = UInt64(5) << 50 | 77
         var shard = Shard(slices: 5..<6, configuration: StoreConfiguration(memoryBytes: 4 << 20)) { _ in hash }
@@ -132,7 +132,7 @@ import Testing
         #expect(bench.answer(Request(.get, "none")) == .miss)
     }
 
-    @Test func `segments of items that expire go as a whole when their time has come`() {
+    @Test func `a segment of expired items is freed as a whole`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 4 << 20))
         let value = String(repeating: "v", count: 100)
         for index in 0..<4000 {
@@ -156,7 +156,7 @@ import Testing
         #expect(bench.shard.statistics.items == 0 && bench.shard.faults().isEmpty)
     }
 
-    @Test func `overwrites with new sizes are compacted, and nothing that lives is lost`() {
+    @Test func `overwrites with new sizes are compacted, and no live item is lost`() {
         var random = Xoshiro256(seed: 7)
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 16 << 20))
         func value(_ index: Int, _ length: Int) -> String { String(repeating: "\(index % 10)", count: length) }
@@ -184,7 +184,7 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    @Test func `large values lie in chunks, are moved with them, and leave as a whole`() {
+    @Test func `large values are stored in chunks, which are moved and evicted together`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 8 << 20, itemBytesMax: 4 << 20))
         func value(_ seed: Int, _ length: Int) -> [UInt8] {
             (0..<length).map { UInt8(truncatingIfNeeded: ($0 &* 131) ^ ($0 >> 8) &+ seed) }
@@ -228,7 +228,7 @@ import Testing
         #expect(bench.answer(request) == .tooLarge)
     }
 
-    @Test func `a replica that hears of the primary's reads keeps what is hot`() {
+    @Test func `a replica that gets the primary's access hints keeps the hot items`() {
         let configuration = StoreConfiguration(memoryBytes: 1 << 20)
         var primary = Bench(configuration: configuration)
         var replica = Bench(configuration: configuration)
@@ -267,7 +267,7 @@ import Testing
         #expect(bench.shard.statistics.items == 0 && bench.shard.statistics.flushed == 1000)
     }
 
-    @Test func `a segment that dies while it is cleaned is free without another store`() {
+    @Test func `a segment that empties while it is cleaned is freed without another write`() {
         let configuration = StoreConfiguration(memoryBytes: 256 << 10)
         var bench = Bench(configuration: configuration)
         var number = 0
@@ -308,7 +308,7 @@ import Testing
         }
     }
 
-    @Test func `a configuration names what contradicts`() {
+    @Test func `an invalid configuration names the conflict`() {
         var configuration = StoreConfiguration(memoryBytes: 1 << 20)
         #expect(configuration.itemBytesMax == 1_048_576 && configuration.tombstoneBytesMax == 20_971)
         #expect(throws: Never.self) { try configuration.validate(sliceCount: 100) }

@@ -36,7 +36,7 @@ import Testing
 
     // MARK: Meta get
 
-    @Test func `a meta get tells of the time before it, and leaves no trace where it should not`() {
+    @Test func `a meta get reports the previous access, and records none if asked not to`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "a", "value", expiry: 5000))
         var facts = ItemFacts()
@@ -54,7 +54,7 @@ import Testing
         #expect(bench.answer(Request(.metaGet, "b")) == .miss)
     }
 
-    @Test func `a look and a peek tell the same as a meta get, and a look counts as a read`() {
+    @Test func `a look and a peek return the facts of a meta get, and a look counts as a read`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "a", "value"))
         let key = Array("a".utf8)
@@ -86,7 +86,7 @@ import Testing
         }
     }
 
-    @Test func `the first reader of what is missing is to make it, and the others see that somebody is at it`() {
+    @Test func `the first reader of a missing key wins the right to recompute it, and later ones see that`() {
         var bench = Bench()
         var request = Request(.metaGet, "a", parameters: .creates)
         request.creationExpiry = 1030
@@ -106,7 +106,7 @@ import Testing
         #expect(bench.value("a", at: 1_030_000) == "value")
     }
 
-    @Test func `what is created with a past expiry is told of once`() {
+    @Test func `an item that is created with a past expiry is returned once`() {
         var bench = Bench()
         var request = Request(.metaGet, "a", parameters: .creates)
         request.creationExpiry = 1
@@ -157,7 +157,7 @@ import Testing
             ),
         ]
     )
-    func `one reader is told to make anew what is stale or dies soon`(chance: Chance) {
+    func `one reader wins the right to recompute a stale or expiring item`(chance: Chance) {
         var bench = Bench()
         let before = put("a", chance.metaFlags, expiry: chance.expiry, in: &bench)
         var request = Request(.metaGet, "a", expiry: chance.newExpiry, parameters: chance.options)
@@ -199,7 +199,7 @@ import Testing
             (0, false, true),
         ] as [(Int, Bool, Bool)]
     )
-    func `a value made from an older one is stored as stale where that is asked for`(
+    func `a write with an older CAS unique is stored as stale on request`(
         difference: Int,
         invalidates: Bool,
         isStored: Bool
@@ -225,7 +225,7 @@ import Testing
     }
 
     @Test(arguments: [Operation.Kind.set, .replace, .compareAndSet, .append, .prepend])
-    func `whatever replaces a value ends its meta flags, and a store sets its own`(kind: Operation.Kind) {
+    func `replacing a value clears its meta flags, and a store sets its own`(kind: Operation.Kind) {
         var bench = Bench()
         let isJoining = kind == .append || kind == .prepend
         for options in [.encodesKey, []] as [OperationParameters.Options] {
@@ -236,7 +236,7 @@ import Testing
     }
 
     @Test(arguments: [Operation.Kind.append, .prepend])
-    func `a join makes the item that is missing where that is asked for`(kind: Operation.Kind) {
+    func `an append or prepend creates a missing item on request`(kind: Operation.Kind) {
         var bench = Bench()
         var request = Request(kind, "a", "one", expiry: 1, parameters: [.creates, .encodesKey])
         request.flags = 9
@@ -256,7 +256,7 @@ import Testing
     }
 
     @Test(arguments: [Operation.Kind.append, .prepend, .increment, .decrement, .delete])
-    func `another CAS unique than demanded leaves all as it is`(kind: Operation.Kind) {
+    func `a wrong CAS unique leaves the item unchanged`(kind: Operation.Kind) {
         var bench = Bench()
         _ = bench.run(Request(.set, "a", "5"))
         let old = bench.peeked("a")
@@ -272,7 +272,7 @@ import Testing
 
     // MARK: Counters
 
-    @Test func `a counter that is missing starts where it is asked to`() {
+    @Test func `a missing counter starts at the requested value`() {
         var bench = Bench()
         var request = Request(.increment, "n", delta: 5, parameters: .creates)
         request.parameters.initial = 40
@@ -307,7 +307,7 @@ import Testing
         #expect(bench.value("n") == nil)
     }
 
-    @Test func `an empty value is no number before its CAS unique counts, a text is after it`() {
+    @Test func `a counter's CAS unique is checked after an empty value is refused, and before text is`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "n", ""))
         #expect(bench.answer(Request(.increment, "n", unique: 1, parameters: .compares)) == .nonNumeric)
@@ -415,7 +415,7 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    @Test func `a large item is invalidated and won where it lies`() {
+    @Test func `a large item is invalidated and won in place`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 8 << 20))
         var request = Request(.set, "large", parameters: .encodesKey)
         request.value = (0..<900_000).map { UInt8(truncatingIfNeeded: $0 &* 131) }
@@ -442,7 +442,7 @@ import Testing
     }
 
     @Test(arguments: Held.allCases, [5, 700_000])
-    func `a replica takes another state for the very version that it has, and else forgets the item`(
+    func `a replica applies a state change only to the same version, and otherwise drops the item`(
         held: Held,
         valueBytes: Int
     ) {

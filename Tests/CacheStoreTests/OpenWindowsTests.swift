@@ -43,7 +43,7 @@ import Testing
         #expect(wide == 0 && windows.count > 10)
     }
 
-    @Test func `an item goes to the window over it, then to a near one, else has its own`() {
+    @Test func `an item uses the window that covers its expiry, or a nearby one, or a new one`() {
         var windows = OpenWindows(capacity: 4)
         defer { windows.deallocate() }
         #expect(windows.index(for: 180, now: 100, mayAdd: false) == nil, "there is none")
@@ -102,12 +102,12 @@ import Testing
         return (expired / samples, dead / samples)
     }
 
-    @Test func `of lives that are spread evenly a tenth at most is held beyond its end`() {
+    @Test func `with evenly spread lifetimes, at most a tenth is held after its expiry`() {
         let (expired, dead) = measure(seed: 5, seconds: 120) { UInt32.random(in: 5...60, using: &$0) }
         #expect(expired <= 100 && dead <= 125, "\(expired) and \(dead) per mille")
     }
 
-    @Test func `of a few lives a twentieth at most is held beyond its end`() {
+    @Test func `with a few distinct lifetimes, at most a twentieth is held after its expiry`() {
         let lives: [UInt32] = [10, 10, 10, 10, 10, 25, 25, 25, 60, 60]
         let (expired, dead) = measure(seed: 6, seconds: 120) { lives[Int.random(in: 0..<10, using: &$0)] }
         #expect(expired <= 50 && dead <= 100, "\(expired) and \(dead) per mille")

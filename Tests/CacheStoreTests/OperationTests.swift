@@ -39,7 +39,7 @@ import Testing
         #expect(bench.shard.statistics.items == 0)
     }
 
-    @Test func `a touch with a past expiry kills`() {
+    @Test func `a touch with a past expiry removes the item`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "a", "value"))
         let unique = bench.version
@@ -59,7 +59,7 @@ import Testing
         #expect(bench.peeked("a")?.isTombstone == true)
     }
 
-    @Test func `an item is dead in its very second of expiry`() {
+    @Test func `an item is a miss from the second of its expiry`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "a", "1", expiry: 1010))
         #expect(bench.value("a", at: 1_009_999) == "1")
@@ -119,7 +119,7 @@ import Testing
     }
 
     @Test(arguments: ["", " ", "x", "-1", "1x 2", "18446744073709551616", "1.0", "+", "+ 1", "99999999999999999999999"])
-    func `what is no number cannot be counted`(old: String) {
+    func `a value that is not a number cannot be incremented`(old: String) {
         var bench = Bench()
         _ = bench.run(Request(.set, "n", old))
         let before = bench.peeked("n")
@@ -159,7 +159,7 @@ import Testing
         #expect(bench.value("b") == nil)
     }
 
-    @Test func `a delete of an absent key is told to successors`() {
+    @Test func `a delete of an absent key is replicated`() {
         var bench = Bench()
         #expect(bench.run(Request(.delete, "a")) == (.notFound, .removed))
         #expect(bench.peeked("a")?.isTombstone == true)

@@ -26,14 +26,14 @@ import Testing
     }
 
     @Test(arguments: [100, 50_000])
-    func `also after a replica has evicted it`(bytes: Int) {
+    func `a read item stays protected after a replica has evicted it`(bytes: Int) {
         let eviction = Eviction(hash: KeyHash.hash(key), version: 1)
         let isKept = survives(bytes: bytes) { _ = $0.evict(eviction, keepsRead: true, isRecorded: false, now: now) }
         #expect(isKept)
     }
 
     @Test(arguments: [100, 50_000])
-    func `also after it was overwritten`(bytes: Int) {
+    func `a read item stays protected after an overwrite`(bytes: Int) {
         let isKept = survives(bytes: bytes) { put(key, bytes: bytes + 8, version: 2, into: &$0) }
         #expect(isKept)
     }

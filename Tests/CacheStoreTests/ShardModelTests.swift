@@ -297,7 +297,7 @@ import Testing
     }
 
     @Test(arguments: [21, 22] as [UInt64])
-    func `a replica that is told every change equals the primary`(seed: UInt64) {
+    func `a replica that applies every change equals the primary`(seed: UInt64) {
         var stream = Stream(seed: seed, keyCount: 200, valueBytesMax: 500)
         let hasher = stream.hasher
         let configuration = StoreConfiguration(memoryBytes: 32 << 20, itemBytesMax: 400)

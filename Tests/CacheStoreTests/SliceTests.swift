@@ -4,7 +4,7 @@ import Testing
 
 /// Operations on a whole slice: flush, delayed flush, drop, scan.
 @Suite struct SliceTests {
-    @Test func `a flush kills what is at or below its version and nothing above`() {
+    @Test func `a flush removes exactly the items up to its version`() {
         var bench = Bench(slices: 5..<7)
         var flushed: [String] = []
         for index in 0..<100 { _ = bench.run(Request(.set, "k\(index)", "v")) }
@@ -24,7 +24,7 @@ import Testing
         #expect(bench.shard.statistics.items == 101 - flushed.count)
     }
 
-    @Test func `a replica does not take what a flush has killed`() {
+    @Test func `a replica rejects an item that a flush covers`() {
         var bench = Bench()
         bench.shard.flush(slice: 5, version: 1000)
         #expect(bench.row.newest == 1000)
@@ -36,7 +36,7 @@ import Testing
         #expect(bench.shard.statistics.tombstones == 0)
     }
 
-    @Test func `a delayed flush kills at its time what is older, whenever it came`() {
+    @Test func `a delayed flush removes all older items when it is due, whenever they arrived`() {
         var bench = Bench()
         _ = bench.run(Request(.set, "before", "v"))
         bench.shard.scheduleFlush(slice: 5, atUnixMilliseconds: 1_005_000)

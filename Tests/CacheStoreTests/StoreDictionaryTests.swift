@@ -149,7 +149,7 @@ import Testing
         #expect(run.lost == 0 && run.copies > 0, "seed \(seed)")
     }
 
-    @Test func `the same with every item compressed`() throws {
+    @Test func `with every item compressed the store has exactly what the dictionary has`() throws {
         let run = try run(seed: 1, sizes: [16_000, 20_000, 40_000, 300_000], compression: .always)
         let statistics = run.store.statistics
         #expect(run.lost == 0 && run.copies > 0 && statistics.compression.items * 10 > statistics.items * 9)

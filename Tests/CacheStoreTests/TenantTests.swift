@@ -39,7 +39,7 @@ import Testing
         #expect(bench.shard.tenantShares[2]?.items == 40)
     }
 
-    @Test func `what a tenant's items take adds up, whatever becomes of them`() {
+    @Test func `a tenant's usage stays equal to the sum of its items`() {
         var bench = Bench()
         for index in 0..<30 {
             var request = Request(.set, key("k\(index)", 9))

@@ -38,7 +38,7 @@ import Testing
         #expect(bench.shard.row(6).pointee.floor == 0)
     }
 
-    @Test func `a released hold lets go of them by age alone`() {
+    @Test func `after a hold is released, tombstones are dropped by age alone`() {
         var bench = Bench()
         bench.shard.row(5).pointee.tombstonesHeld = true
         _ = bench.run(Request(.delete, "a"))

@@ -24,7 +24,10 @@ import Testing
     }
 
     @Test(arguments: [true, false], [true, false])
-    func `it stays untouched, and an image opens whole either way`(before: Bool, after: Bool) throws {
+    func `withheld memory stays untouched, and an image opens whole with or without it`(
+        before: Bool,
+        after: Bool
+    ) throws {
         let memory = KeptMemory()
         var old = shard(withholds: before, memory)
         fill(&old, 0..<1500)

@@ -5,7 +5,7 @@ import Testing
 @testable import Membership
 
 @Suite struct `Bootstrap and restart` {
-    @Test func `a blank node listens before it forms, unless the operator forms`() {
+    @Test func `a blank node listens before it bootstraps, unless the operator forces it`() {
         var simulator = GossipSimulator(seed: 1)
         for index in 0..<2 { simulator.start(simulator.add(seeds: [], name: "n\(index)", configuration: .node())) }
         simulator.run(milliseconds: 999)
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `neither a former member nor a node that heard one may found`(hasRule: Bool) {
+    func `neither a former member nor a node that has met one may start a new log`(hasRule: Bool) {
         let rules: ClusterRules = hasRule ? .all : .without(\.membersNeverBootstrap)
         var simulator = GossipSimulator(seed: 4)
         _ = simulator.add(seeds: [], configuration: .node(rules: rules))

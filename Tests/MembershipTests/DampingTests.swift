@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
-    func `who was down for long is up at once and in the ring a second later`(seed: UInt64) throws {
+    func `after a long absence a member is up at once, and in the ring a second later`(seed: UInt64) throws {
         var simulator = settled(5, seed: seed)
         simulator.pause(4, milliseconds: 45_000)
         simulator.run(milliseconds: 44_900)
@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
-    func `who was down for a moment never left the ring, and is not damped`(seed: UInt64) {
+    func `a member that was down briefly stays in the ring, and is not damped`(seed: UInt64) {
         var simulator = settled(5, seed: seed)
         simulator.pause(2, milliseconds: 15_000)
         simulator.run(milliseconds: 14_900)
@@ -126,7 +126,7 @@ import Testing
         for observer in 0..<5 { #expect(ring(simulator, observer) == [0, 1, 2, 3, 4]) }
     }
 
-    @Test func `a joiner drops who is down when the others do`() throws {
+    @Test func `a joiner removes a down member when the others do`() throws {
         var simulator = settled(4, seed: 5)
         simulator.crash(3)
         #expect(simulator.run(limitMilliseconds: 20_000) { $0.view(of: 3, by: 0)?.liveness == .down } != nil)
@@ -144,7 +144,7 @@ import Testing
 
     /// Each stall is long enough for the member to be marked down.
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
-    func `a member that goes and comes for ever stays out after a few times`(seed: UInt64) {
+    func `a flapping member stays out of the ring after a few returns`(seed: UInt64) {
         var simulator = settled(5, seed: seed, absence: 0)
         var before: [Int] = []
         var changes: [Int] = []

@@ -138,7 +138,7 @@ enum Samples {
 }
 
 @Suite struct `Gossip codec` {
-    @Test func `a record says how many bytes it takes`() {
+    @Test func `a record's stated size is that of its encoding`() {
         var random = Xoshiro256(seed: 12)
         for _ in 0..<200 {
             let record = Samples.record(&random)
@@ -146,7 +146,7 @@ enum Samples {
         }
     }
 
-    @Test func `what is encoded decodes to the same`() throws {
+    @Test func `datagrams round-trip through the codec`() throws {
         var random = Xoshiro256(seed: 1)
         for round in 0..<5000 {
             let datagram = Samples.datagram(&random)
@@ -156,7 +156,7 @@ enum Samples {
         }
     }
 
-    @Test func `entries say how long they are`() {
+    @Test func `an entry's stated size is that of its encoding`() {
         var random = Xoshiro256(seed: 2)
         for _ in 0..<500 {
             var datagram = Samples.datagram(&random)
@@ -190,7 +190,7 @@ enum Samples {
         }
     }
 
-    @Test func `a share that no ring takes is malformed`() throws {
+    @Test func `a share that the ring cannot use is malformed`() throws {
         var random = Xoshiro256(seed: 5)
         var record = Samples.record(&random)
         record.weight = MemberRecord.weightMax
@@ -221,7 +221,7 @@ enum Samples {
         #expect(decodedCount > 1000)
     }
 
-    @Test func `a member survives whatever arrives`() {
+    @Test func `no datagram crashes a member`() {
         var random = Xoshiro256(seed: 6)
         var simulator = GossipSimulator.cluster(3, seed: 6)
         simulator.run(milliseconds: 3000)

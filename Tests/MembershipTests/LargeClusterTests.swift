@@ -5,7 +5,7 @@ import Testing
 @testable import Membership
 
 @Suite struct `Large clusters` {
-    @Test func `a seed that has answered its share of joiners sends the others on`() {
+    @Test func `a seed that has answered its share of joiners redirects the others`() {
         var configuration = MembershipConfiguration()
         configuration.pullAnswersPerSecond = 1
         configuration.pullAnswersBurst = 3
@@ -14,7 +14,7 @@ import Testing
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 60) } != nil)
     }
 
-    @Test func `a joiner that nobody takes in waits for the next try`() {
+    @Test func `a joiner that no member admits waits for its next attempt`() {
         var configuration = MembershipConfiguration()
         configuration.pullAnswersPerSecond = 1
         configuration.pullAnswersBurst = 1
@@ -61,7 +61,7 @@ import Testing
         #expect(try answer([]).count == 50)
     }
 
-    @Test func `news that all have is dropped though its turn has not come`() {
+    @Test func `a queued update that all members have is dropped unsent`() {
         var configuration = MembershipConfiguration()
         configuration.gossipTransmitsMin = 10_000
         var simulator = GossipSimulator.cluster(40, seedCount: 3, seed: 54, configuration: configuration)
@@ -71,7 +71,7 @@ import Testing
         #expect(simulator.nodes.allSatisfy { $0.membership?.gossip.isEmpty == true })
     }
 
-    @Test func `many that start at once go up without waiting for each other's hashes`() {
+    @Test func `nodes that start together come up without waiting for each other's hashes`() {
         for seed in 55...57 as ClosedRange<UInt64> {
             var simulator = GossipSimulator.cluster(64, seedCount: 1, seed: seed)
             let time = simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 64) }
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func `some changes at once are told at a pace, and known all the same`() {
+    @Test func `simultaneous changes are sent at a limited rate, and still reach all members`() {
         func bytes(_ configuration: MembershipConfiguration) -> (most: UInt64, heldBack: UInt64, isKnown: Bool) {
             var simulator = GossipSimulator.cluster(128, seedCount: 3, seed: 58, configuration: configuration)
             #expect(simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 128) } != nil)
@@ -103,7 +103,7 @@ import Testing
         #expect(paced.most * 10 < unpaced.most * 9, "\(paced.most) and \(unpaced.most) bytes")
     }
 
-    @Test func `a joiner tells of itself, not of all that it was told`() throws {
+    @Test func `a joiner gossips its own record, not those that it received`() throws {
         var simulator = GossipSimulator.cluster(50, seedCount: 3, seed: 60)
         #expect(simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 50) } != nil)
         let joiner = simulator.add(seeds: (0..<3).map { GossipSimulator.seed($0) })

@@ -40,7 +40,7 @@ import Testing
         )
     }
 
-    @Test func `what an owner says while it is suspected is heard`() {
+    @Test func `a member's own update is merged while it is suspected`() {
         let merged = record(sequence: 5, lifecycle: .left).merged(with: record(sequence: 4, liveness: .down))
         #expect(merged.lifecycle == .left)
         #expect(merged.liveness == .down)
@@ -51,7 +51,7 @@ import Testing
         #expect(record(incarnation: 1).merged(with: record(incarnation: 1, liveness: .suspect)).liveness == .suspect)
     }
 
-    @Test func `a tombstone falls to a higher generation alone`() {
+    @Test func `only a higher generation replaces a tombstone`() {
         let forgotten = record(incarnation: 3, liveness: .forgotten)
         #expect(record(incarnation: 9).merged(with: forgotten).isTombstone)
         #expect(!record(generation: 2).merged(with: forgotten).isTombstone)
@@ -120,7 +120,7 @@ import Testing
         #expect((2.39...2.42).contains(seconds(members: 16, opinions: 14)))
     }
 
-    @Test func `a configuration names what contradicts`() {
+    @Test func `an invalid configuration names the conflict`() {
         #expect(throws: Never.self) { try MembershipConfiguration().validate() }
         var configuration = MembershipConfiguration()
         configuration.directTimeoutMilliseconds = 400

@@ -26,7 +26,7 @@ extension MemberTable {
 
 @Suite struct `The member table` {
     @Test(arguments: 1...5 as ClosedRange<UInt64>)
-    func `what it keeps beside the members is what a look at all of them finds`(seed: UInt64) {
+    func `the table's derived values equal those computed from all members`(seed: UInt64) {
         var random = Xoshiro256(seed: seed)
         var table = MemberTable()
         for _ in 0..<2000 {
@@ -56,7 +56,7 @@ extension MemberTable {
         }
     }
 
-    @Test func `it holds while members crash, leave and come back`() {
+    @Test func `the derived values stay right while members crash, leave and return`() {
         var simulator = GossipSimulator.cluster(40, seedCount: 3, seed: 41)
         for step in 0..<60 {
             let index = step * 7 % 40

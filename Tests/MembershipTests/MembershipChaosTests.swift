@@ -17,7 +17,7 @@ import Testing
         print("\(count) nodes agree after faults, ms:", times.sorted())
     }
 
-    @Test func `one seed is one course of events`() {
+    @Test func `a seed always produces the same events`() {
         let first = GossipCampaign(seed: 5, count: 5).run()
         let second = GossipCampaign(seed: 5, count: 5).run()
         #expect(first.trace == second.trace && first.calls == second.calls)
@@ -64,7 +64,7 @@ import Testing
 }
 
 @Suite struct `Shrinking` {
-    @Test func `what is enough is found among what is not`() {
+    @Test func `shrinking finds the elements that cause a failure`() {
         for wanted in [[], [0], [39], [3, 30], [0, 17, 18], Array(0..<40)] {
             var shrinker = GossipShrinker(runsMax: 2000)
             let result = shrinker.shrink(40) { steps in wanted.allSatisfy { steps.contains($0) } }
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func `there is an end to it`() {
+    @Test func `shrinking ends after a limited number of attempts`() {
         var shrinker = GossipShrinker(runsMax: 7)
         var runs = 0
         let result = shrinker.shrink(40) { steps in
@@ -83,7 +83,7 @@ import Testing
         #expect(result.steps.contains(1) && result.steps.contains(38) && result.steps.count < 40)
     }
 
-    @Test func `a rule that is missing is shown by three faults at most`() throws {
+    @Test func `the failure from a missing rule shrinks to at most three faults`() throws {
         let control = GossipControl.anyCluster
         let invariant = try #require(control.invariants.first)
         func isBroken(_ seed: UInt64, _ steps: [Int]?) -> Bool {

@@ -60,7 +60,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(median(times) < 50)
     }
 
-    @Test func `a node whose seeds are silent forms nothing and says who is missing`() throws {
+    @Test func `a node whose seeds are silent does not bootstrap, and names them`() throws {
         var simulator = GossipSimulator(seed: 3)
         let index = simulator.add(seeds: [0, 1, 2].map(GossipSimulator.seed))
         _ = simulator.add(seeds: [])
@@ -210,7 +210,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 21) } != nil)
     }
 
-    @Test func `beyond the direct limit news travels by gossip`() {
+    @Test func `beyond the direct limit, updates spread by gossip`() {
         var configuration = MembershipConfiguration()
         configuration.directMembersMax = 4
         var simulator = GossipSimulator.cluster(12, seedCount: 3, seed: 12, configuration: configuration)
@@ -302,7 +302,7 @@ private func shown(_ values: [Double]) -> String {
         }
     }
 
-    @Test func `an old inbox makes a node doubt itself, once per probe interval`() throws {
+    @Test func `datagrams that are read late worsen local health, once per probe interval`() throws {
         var simulator = GossipSimulator.cluster(2, seed: 51)
         simulator.captureInterval = 1
         simulator.capturesMax = 16
@@ -430,7 +430,7 @@ private func shown(_ values: [Double]) -> String {
         print("restart of 1 of 5, to up everywhere:", time ?? .infinity, "ms")
     }
 
-    @Test func `who announces its end is down at once, without suspicion, and comes back`() {
+    @Test func `a member that announces its stop is down at once, without suspicion, and can return`() {
         var simulator = GossipSimulator.cluster(5, seed: 22)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 5) } != nil)
         simulator.call(1) { $0.announceDown(now: $1, effects: &$2) }
@@ -451,7 +451,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.run(limitMilliseconds: 3000) { $0.agrees(up: 5) } != nil)
     }
 
-    @Test func `who leaves is gone for good in this generation`() {
+    @Test func `a member that has left cannot return in the same generation`() {
         var simulator = GossipSimulator.cluster(4, seed: 23)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 4) } != nil)
         simulator.call(3) { $0.setLifecycle(.draining, now: $1, effects: &$2) }
@@ -474,7 +474,7 @@ private func shown(_ values: [Double]) -> String {
 
     /// Above 32 members, updates spread by gossip, which takes more rounds than a stopping node has left.
     @Test(arguments: [0, 20])
-    func `who ends tells all of a large cluster before it is gone`(lossPercent: Int) {
+    func `a stopping member notifies all of a large cluster before it exits`(lossPercent: Int) {
         var simulator = GossipSimulator.cluster(40, seedCount: 3, seed: 24)
         #expect(simulator.run(limitMilliseconds: 30_000) { $0.agrees(up: 40) } != nil)
         simulator.run(milliseconds: 5000)
@@ -492,7 +492,7 @@ private func shown(_ values: [Double]) -> String {
     }
 
     /// An evicted tombstone must also leave the gossip queue.
-    @Test func `nothing is to be told of a tombstone that was evicted`() {
+    @Test func `an evicted tombstone is not gossiped`() {
         var configuration = MembershipConfiguration()
         configuration.directMembersMax = 0
         configuration.tombstonesMax = 4
@@ -518,7 +518,7 @@ private func shown(_ values: [Double]) -> String {
         #expect((load?.gossipQueued ?? .max) <= 6)
     }
 
-    @Test func `a tombstone is dropped after its term, everywhere and for good`() {
+    @Test func `an expired tombstone is dropped at all members, and does not return`() {
         var configuration = MembershipConfiguration()
         configuration.tombstoneMilliseconds = 30_000
         var simulator = GossipSimulator.cluster(4, seed: 28, configuration: configuration)
@@ -597,7 +597,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.view(of: 3, by: 0)?.liveness == .alive)
     }
 
-    @Test func `who is down hears of it as soon as a link to it works`() {
+    @Test func `a member that is marked down is notified as soon as a link to it works`() {
         for seed in 0..<8 as Range<UInt64> {
             var simulator = GossipSimulator.cluster(3, seed: seed)
             #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil, "seed \(seed)")
@@ -643,7 +643,7 @@ private func shown(_ values: [Double]) -> String {
     }
 
     /// If each generation numbered its hellos from 1, an old refusal would match a new hello.
-    @Test func `a refusal for an earlier generation is none for the next`() {
+    @Test func `a refusal of an earlier generation does not apply to the next`() {
         var simulator = GossipSimulator.cluster(2, seed: 37)
         simulator.captureInterval = 1
         simulator.capturesMax = 1000
@@ -713,7 +713,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.nodes[0].membership?.members.count == 3)
     }
 
-    @Test func `the living are not forgotten, the down are, and hear of it`() {
+    @Test func `only a down member can be forgotten, and it is notified`() {
         var simulator = GossipSimulator.cluster(4, seed: 34)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 4) } != nil)
         let id = simulator.nodes[3].record.id
@@ -730,7 +730,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.run(limitMilliseconds: 5000) { $0.agrees(up: 4) } != nil)
     }
 
-    @Test func `having seen three spreads and stays`() {
+    @Test func `the mark of having seen three members spreads and persists`() {
         var simulator = GossipSimulator.cluster(3, seed: 35)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 3) } != nil)
         simulator.call(1) { $0.setSawThree(now: $1, effects: &$2) }

@@ -47,7 +47,11 @@ import Testing
         (1, 1, false), (1, 2, false), (1, 3, false), (2, 3, true), (2, 5, true), (2, 6, false), (3, 9, false),
         (4, 9, true),
     ])
-    func `two or more, and over a third, pause rebalancing`(lost: Int, ringSize: Int, isRebalancePaused: Bool) {
+    func `rebalancing pauses when at least two members and over a third fail`(
+        lost: Int,
+        ringSize: Int,
+        isRebalancePaused: Bool
+    ) {
         var course = Course()
         for number in 1...lost { course.lose(UInt64(number)) }
         let names = (1...lost).map { "n\($0)" }
@@ -55,7 +59,7 @@ import Testing
         #expect((course.rebalancePause.engagement != nil) == isRebalancePaused)
     }
 
-    @Test func `who goes one after the other does not go at once`() {
+    @Test func `members that fail one after another do not count as one mass failure`() {
         var course = Course()
         course.lose(1)
         #expect(course.look(5) == nil)
@@ -71,7 +75,7 @@ import Testing
         #expect(course.look(5) == .braked(lost: ["n2", "n3"], ringSize: 5))
     }
 
-    @Test func `it ends half a minute after the first removal that it stopped, and not for the same members again`() {
+    @Test func `a pause ends 30 s after the first removal that it delayed, and does not recur for the same members`() {
         var course = Course()
         course.lose(1)
         course.lose(2)
@@ -94,7 +98,7 @@ import Testing
         #expect(course.look(5) == .braked(lost: ["n3", "n4"], ringSize: 5))
     }
 
-    @Test func `it ends when all are back`() {
+    @Test func `a pause ends when all members are back`() {
         var course = Course()
         course.lose(1)
         course.lose(2)
@@ -104,7 +108,7 @@ import Testing
         #expect(course.look(4) == nil)
     }
 
-    @Test func `a suspicion that is refuted leaves one that died, who is not kept for it`() {
+    @Test func `a refuted suspicion does not delay the removal of a single dead member`() {
         var course = Course()
         course.lose(1, .down)
         course.lose(2)
@@ -115,7 +119,7 @@ import Testing
         #expect(course.look(3, isDue: true) == nil)
     }
 
-    @Test func `the operator's word holds until who was gone has come back and goes again`() {
+    @Test func `an operator's release holds until the lost members return and fail again`() {
         var course = Course()
         #expect(course.rebalancePause.release() == nil)
         course.lose(1)
@@ -132,7 +136,7 @@ import Testing
         #expect(course.look(4) == .braked(lost: ["n1", "n2"], ringSize: 4))
     }
 
-    @Test func `a node that is not well removes nobody for half a minute, and once well, everybody`() {
+    @Test func `a node with poor local health removes no member for 30 s, and all lost ones once it recovers`() {
         var course = Course()
         #expect(course.look(5, isUnwell: true) == nil)
         course.lose(1, .down)

@@ -25,38 +25,38 @@ import Testing
         return shown
     }
 
-    @Test func `a lone change shows at once`() {
+    @Test func `a single change updates the ring at once`() {
         let times = shown([0, 1000, 5000])
         #expect(times.map(\.at) == [0, 1000, 5000])
         #expect(times.map(\.size) == [1, 2, 3])
     }
 
-    @Test func `what follows within the interval waits for its end`() {
+    @Test func `a further change waits for the end of the interval`() {
         #expect(shown([0, 50]).map(\.at) == [0, 200])
         let three = shown([0, 50, 60, 70])
         #expect(three.map(\.at) == [0, 200], "three members have stood still for 60 ms by then")
         #expect(three.map(\.size) == [1, 4])
     }
 
-    @Test func `the more change, the longer they must have stayed the same`() {
+    @Test func `larger changes need a longer quiet period`() {
         #expect(shown([0, 100, 190]).map(\.at) == [0, 230], "two, still for 40 ms")
         let ten = shown([0] + (0..<10).map { 100 + $0 * 20 })
         #expect(ten.map(\.at) == [0, 280 + 200])
         #expect(ten.map(\.size) == [1, 11])
     }
 
-    @Test func `a thousand that come one by one show as few rings`() {
+    @Test func `a thousand consecutive joins produce few rings`() {
         let rings = shown((0..<1000).map { $0 * 2 })
         #expect(rings.map(\.size) == [1, 1000])
         #expect(rings.last?.at == 999 * 2 + 2000)
     }
 
-    @Test func `without an end to changes, patience ends`() {
+    @Test func `continuous changes delay the ring only up to a limit`() {
         let rings = shown((0..<2000).map { $0 * 10 })
         #expect(rings.map(\.at) == [0, 5010, 10_020, 15_030])
     }
 
-    @Test func `what changes back is never shown`() {
+    @Test func `a change that is reverted never reaches the ring`() {
         var pace = RingPace<Int>(now: start)
         #expect(pace.isDue(1, differences: 1, now: at(0)) == true)
         #expect(pace.isDue(2, differences: 1, now: at(100)) == false)

@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test(arguments: [true, false], [true, false])
-    func `stay apart when one takes a seed address of the other`(isBlank: Bool, doesNameResolve: Bool) {
+    func `two clusters stay apart when one takes a seed address of the other`(isBlank: Bool, doesNameResolve: Bool) {
         addCluster(id: 1)
         addCluster(id: isBlank ? nil : 2)
         run(starting: isBlank ? 0..<3 : 0..<6)

@@ -155,7 +155,7 @@ import Testing
         #expect(pair.bothUp)
     }
 
-    @Test func `a node that reads after a pause what came over TCP proves nothing about UDP`() {
+    @Test func `TCP gossip that is read after a pause is no evidence about UDP`() {
         var pair = Pair()
         pair.run(seconds: 5)
         pair.waiting = []
@@ -167,7 +167,7 @@ import Testing
         #expect(pair.count(.datagramsBlocked) == 0)
     }
 
-    @Test func `what comes over TCP all at once is one proof`() {
+    @Test func `a burst of gossip over TCP counts once`() {
         var streamed = StreamedEndpoints()
         let endpoint = Endpoint(.v4(1), port: 1)
         let start = Instant(nanoseconds: 1 << 40)
@@ -180,7 +180,7 @@ import Testing
         #expect(streamed.contains(endpoint))
     }
 
-    @Test func `what is counted has a limit`() {
+    @Test func `the number of tracked endpoints is limited`() {
         var streamed = StreamedEndpoints()
         for index in 0..<10_000 {
             for proof in 0..<UInt64(StreamedEndpoints.proofs) {

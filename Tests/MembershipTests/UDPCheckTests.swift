@@ -24,12 +24,12 @@ import Testing
         }
     }
 
-    @Test func `an answer proves both ways`() throws {
+    @Test func `an answer proves both directions`() throws {
         var simulator = try formed()
         for result in tried(&simulator, 7) { #expect(result.isHeard && result.isAnswered) }
     }
 
-    @Test func `a way that is closed is told from the way back, and nobody is accused for it`() throws {
+    @Test func `a check finds which direction is blocked, and causes no suspicion`() throws {
         var simulator = try formed()
         let cut = simulator.begin(.loss(from: 0, to: 1, percent: 100))
         // Let the datagrams in flight arrive.
@@ -53,7 +53,7 @@ import Testing
         #expect(simulator.nodes[0].membership?.udpChecks.isEmpty == true)
     }
 
-    @Test func `of more checks than there is room for the oldest gives way`() throws {
+    @Test func `at the limit of checks the oldest is dropped`() throws {
         var simulator = try formed()
         let id = simulator.nodes[1].record.id
         simulator.call(0) { membership, now, effects in

@@ -47,7 +47,7 @@ import Testing
         bytes.withUnsafeBytes { try? LogWrite(decoding: $0) }
     }
 
-    @Test func `what is written is read, and nothing shorter or longer`() {
+    @Test func `encodings round-trip, and truncated or extended ones are rejected`() {
         for sample in Self.messages {
             let bytes = encoded(sample)
             #expect(message(bytes) == sample)
@@ -66,13 +66,13 @@ import Testing
         }
     }
 
-    @Test func `the layout stays`() {
+    @Test func `the byte layout is unchanged`() {
         #expect(encoded(Self.messages[1]) == [2, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1])
         #expect(encoded(Self.writes[1]) == [1, 3, 0, 0, 0, 0, 0, 0, 0, 0])
     }
 
     /// Mutated bytes decode to an error or to another message, and no message crashes the node.
-    @Test func `mutated bytes stop nobody`() {
+    @Test func `mutated bytes cause no crash`() {
         var random = Xoshiro256(seed: 5)
         var nodes = [RaftCourse(), RaftCourse.leading(), RaftCourse(StoredLog())]
         var readCount = 0

@@ -4,7 +4,7 @@ import Testing
 @testable import Raft
 
 @Suite struct `Disks and snapshots` {
-    @Test func `a leader whose disk does not answer hands off, and then makes room`() {
+    @Test func `a leader whose disk hangs hands off, and then steps down`() {
         var course = RaftCourse.leading()
         _ = course.propose([1])
         for _ in 0..<9 {
@@ -61,7 +61,7 @@ import Testing
         #expect(failed.messages(to: 2) == [.standForElection])
     }
 
-    @Test func `who lacks what is in the snapshot gets it in parts`() {
+    @Test func `a follower that lacks compacted entries gets the snapshot in parts`() {
         var configuration = RaftConfiguration()
         configuration.messageBytesMax = 4
         configuration.retainedEntriesMax = 0
@@ -86,7 +86,7 @@ import Testing
         #expect(parts == 4 && learner.raft.last == (3, 2) && learner.raft.newestVoters == leader.raft.newestVoters)
     }
 
-    @Test func `a snapshot that is on disk without what follows it cuts off another history`() {
+    @Test func `a snapshot stored without its later entries truncates a conflicting log`() {
         func segment(_ index: UInt64, _ previous: UInt64, _ terms: [UInt64]) -> LogSegment {
             let entries = terms.map { LogEntry(term: $0, content: .leaderStart) }
             return LogSegment(previousIndex: index, previousTerm: previous, entries: entries)

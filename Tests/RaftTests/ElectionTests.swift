@@ -11,7 +11,7 @@ import Testing
     private let granted = RaftMessage.Content.voteReply(isPreVote: false, isGranted: true)
     private let sign = RaftMessage.Content.append(LogSegment(previousIndex: 1, previousTerm: 1), commitIndex: 1)
 
-    @Test func `who hears no leader asks first whether it could win`() {
+    @Test func `a follower without a leader begins with a pre-vote`() {
         var course = RaftCourse()
         #expect(course.wait(149).isEmpty)
         let asked = course.wait(151)
@@ -42,7 +42,7 @@ import Testing
         #expect(course.stored().applied == [2])
     }
 
-    @Test func `a vote is told when it is on disk, and only one in a term`() {
+    @Test func `a vote is sent once it is on disk, and only one per term`() {
         var course = RaftCourse()
         let first = course.receive(request(), term: 5, from: 2)
         #expect(first.messages(to: 2).isEmpty)
@@ -58,7 +58,7 @@ import Testing
         #expect(course.receive(request(), term: 5, from: 2).messages(to: 2) == [granted])
     }
 
-    @Test func `who lacks an entry gets no vote`() {
+    @Test func `a candidate that lacks an entry gets no vote`() {
         var course = RaftCourse.leading()
         _ = course.receive(sign, term: 3, from: 3)
         _ = course.wait(200)
@@ -69,7 +69,7 @@ import Testing
         #expect(course.stored().messages(to: 2) == [granted])
     }
 
-    @Test func `a leader that is heard is not unseated, but where it hands off`() {
+    @Test func `an active leader is replaced only by its own handoff`() {
         var course = RaftCourse()
         _ = course.receive(sign, from: 3)
         _ = course.wait(149)
@@ -78,7 +78,7 @@ import Testing
         #expect(course.raft.term == 9 && course.stored().messages(to: 2) == [granted])
     }
 
-    @Test func `a refused connection to the leader need not be waited out`() {
+    @Test func `a refused connection to the leader shortens the election timeout`() {
         var course = RaftCourse()
         _ = course.receive(sign, from: 3)
         course.raft.noteRefusal(of: RaftCourse.id(2), now: course.now)
@@ -97,7 +97,7 @@ import Testing
         #expect(!course.raft.isLeader && course.raft.leader == nil)
     }
 
-    @Test func `a leader hands off to who has most, and takes nothing meanwhile`() {
+    @Test func `a leader hands off to the follower with the longest log, and accepts no proposal meanwhile`() {
         var course = RaftCourse.leading()
         _ = course.propose([1])
         _ = course.receive(.appended(received: 3, stored: 3), from: 3)
@@ -112,7 +112,7 @@ import Testing
         #expect(course.propose([2]).0 == .accepted(index: 4, term: 2))
     }
 
-    @Test func `who is asked to take over needs no pre-vote`() {
+    @Test func `the target of a handoff skips the pre-vote`() {
         var course = RaftCourse()
         _ = course.receive(sign, from: 3)
         let asked = course.receive(.standForElection, from: 3)

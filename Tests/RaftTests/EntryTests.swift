@@ -23,7 +23,7 @@ import Testing
         #expect(told.messages(to: 2) == [.append(last, commitIndex: 3)])
     }
 
-    @Test func `entries of an earlier term are committed with one of the own`() {
+    @Test func `entries of an earlier term are committed with one of the leader's term`() {
         var disk = RaftCourse.founding(1...3)
         disk.apply(LogWrite(ballot: Ballot(term: 2), segment: segment(after: 1, 1, terms: 2, 2)))
         var course = RaftCourse(disk)
@@ -36,7 +36,7 @@ import Testing
         #expect(course.receive(.appended(received: 4, stored: 4), from: 2).applied == [2, 3, 4])
     }
 
-    @Test func `an acknowledgement counts what is on disk, and one write is under way`() {
+    @Test func `an acknowledgement covers only stored entries, and one write is in flight at a time`() {
         var course = RaftCourse()
         let first = course.receive(.append(segment(after: 1, 1, terms: 1), commitIndex: 1), from: 2)
         #expect(first.messages(to: 2) == [.appended(received: 2, stored: 1)] && first.writes.count == 1)
@@ -49,7 +49,7 @@ import Testing
         #expect(course.stored().messages(to: 2) == [.appended(received: 4, stored: 4)])
     }
 
-    @Test func `a late message cuts nothing off, a difference does`() {
+    @Test func `a conflict truncates the log, and a delayed message does not`() {
         var course = RaftCourse()
         _ = course.receive(.append(segment(after: 1, 1, terms: 1, 1, 1), commitIndex: 1), from: 2)
         _ = course.receive(.append(segment(after: 1, 1, terms: 1), commitIndex: 1), from: 2)
@@ -61,7 +61,7 @@ import Testing
         #expect(course.stored().messages(to: 3) == [.appended(received: 3, stored: 2)])
     }
 
-    @Test func `who lacks entries says up to where it may have them`() {
+    @Test func `a follower that lacks entries replies with the last index that may match`() {
         var course = RaftCourse()
         let early = course.receive(.append(segment(after: 7, 1, terms: 1), commitIndex: 1), from: 2)
         #expect(early.messages(to: 2) == [.mismatch(hint: 1)])
@@ -76,7 +76,7 @@ import Testing
         #expect(course.raft.storedIndex(of: RaftCourse.id(2)) == 1)
     }
 
-    @Test func `who has forgotten entries votes for nobody before it has all again`() {
+    @Test func `a node that has lost entries does not vote until it has caught up`() {
         var course = RaftCourse(StoredLog())
         course.raft.forget()
         let request = VoteRequest(isPreVote: false, isHandoff: false, lastIndex: 9, lastTerm: 9)
@@ -112,7 +112,7 @@ import Testing
         }
     }
 
-    @Test func `a proposal reaches the leader by way of one other node`() {
+    @Test func `a proposal is forwarded to the leader through one other node`() {
         var course = RaftCourse()
         #expect(course.propose([1]).0 == .refused(.noLeader))
         _ = course.receive(.append(segment(after: 1, 1), commitIndex: 1), from: 3)

@@ -84,7 +84,7 @@ import Testing
         }
     }
 
-    @Test func `damage before the last record is told`() {
+    @Test func `damage before the last record is reported`() {
         let file = Self.files()[3].bytes
         let last = Self.files()[2].bytes.count
         for index in 0..<last {

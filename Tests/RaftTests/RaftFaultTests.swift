@@ -5,7 +5,7 @@ import Testing
 @testable import Raft
 
 @Suite struct `The log under faults` {
-    @Test func `no seed breaks a promise, and the log goes on afterwards`() {
+    @Test func `no seed breaks an invariant, and the log makes progress after the faults`() {
         for seed in 1...150 as ClosedRange<UInt64> {
             var simulation = RaftSimulation(seed: seed)
             let breach = simulation.run()
@@ -20,7 +20,7 @@ import Testing
         (.without(\.matchesLogs), "matching logs"),
         (.without(\.needsBothQuorums), "majorities of both lists"), (.without(\.usesJointConsensus), "the joint step"),
     ])
-    func `without a rule a promise breaks`(rule: RaftRules, name: String) {
+    func `switching off a rule breaks an invariant`(rule: RaftRules, name: String) {
         for seed in 1...200 as ClosedRange<UInt64> {
             var simulation = RaftSimulation(seed: seed, rules: rule)
             if let breach = simulation.run() {
@@ -99,7 +99,7 @@ import Testing
         #expect((leader.raft.commitIndex >= 2) == (rule == .without(\.commitsOwnTermOnly)))
     }
 
-    @Test func `one seed is one course of events`() {
+    @Test func `a seed always produces the same events`() {
         var first = RaftSimulation(seed: 3)
         var second = RaftSimulation(seed: 3)
         #expect(first.run() == second.run() && first.now == second.now)

@@ -71,7 +71,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2000] as [UInt64])
-    func `a node with a slow disk stands later than one with a fast disk`(sync: UInt64) {
+    func `a node with a slow disk campaigns later than one with a fast disk`(sync: UInt64) {
         var course = RaftCourse()
         _ = course.receive(entry(2), from: 2)
         course.now = course.now.advanced(byMilliseconds: sync)
@@ -89,7 +89,7 @@ import Testing
         #expect(course.stored().messages(to: 3) == [request(isHandoff: true, last: 2)])
     }
 
-    @Test func `a successor does not stand if the leader has sent more entries since`() {
+    @Test func `a successor does not campaign if the leader has sent more entries since`() {
         var course = RaftCourse()
         _ = course.receive(entry(2), from: 2)
         _ = course.receive(.standForElection, from: 2)

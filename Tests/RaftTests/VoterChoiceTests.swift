@@ -14,12 +14,12 @@ import Testing
     }
 
     @Test(arguments: [(1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (6, 5), (24, 5)])
-    func `their number is odd`(count: UInt64, voters: UInt64) {
+    func `the number of voters is odd`(count: UInt64, voters: UInt64) {
         #expect(VoterChoice.founding(ids(1...count).reversed()) == ids(1...voters))
         #expect(VoterChoice.next(after: ids(1...1), among: members(count)) == ids(1...voters))
     }
 
-    @Test func `who is gone makes room where there is another`() {
+    @Test func `a lost voter is replaced if there is a candidate`() {
         let present = ids(1...3)
         #expect(VoterChoice.next(after: present, among: members(4, gone: [2])) == [1, 3, 4].map(RaftCourse.id))
         #expect(VoterChoice.next(after: present, among: members(3, gone: [2])) == present)
@@ -31,7 +31,7 @@ import Testing
         #expect(VoterChoice.next(after: present, among: []) == present)
     }
 
-    @Test func `who is new waits`() {
+    @Test func `a new member does not become a voter at once`() {
         var members = members(3)
         members[2].isSettled = false
         #expect(VoterChoice.next(after: ids(1...1), among: members) == ids(1...1))
@@ -46,7 +46,7 @@ import Testing
         #expect(voters.count == 3 && voters.contains(RaftCourse.id(9)))
     }
 
-    @Test func `a choice stands until something changes`() {
+    @Test func `the choice is stable while the members are unchanged`() {
         var random = Xoshiro256(seed: 4)
         for round in 0..<500 {
             let members = (1...UInt64.random(in: 1...9, using: &random)).map { number in

@@ -72,14 +72,14 @@ import Testing
         #expect(!course.raft.isCatchingUp)
     }
 
-    @Test func `no voters change before an entry of the own term is committed`() {
+    @Test func `the voters do not change until an entry of the leader's term is committed`() {
         var course = RaftCourse(RaftCourse.founding(1...1))
         _ = course.waitForElection()
         _ = course.stored()
         #expect(course.act { $0.changeVoters(to: ids(2), now: $1, effects: &$2) }.0 == .tooEarly)
     }
 
-    @Test func `a leader that is left out hands off`() {
+    @Test func `a leader that is removed from the voters hands off`() {
         var course = RaftCourse.leading()
         #expect(course.act { $0.changeVoters(to: ids(2, 3), now: $1, effects: &$2) }.0 == nil)
         _ = course.stored()
@@ -94,7 +94,7 @@ import Testing
         #expect(course.wait(300).messages(to: 2).isEmpty && !course.raft.isLeader)
     }
 
-    @Test func `who is left out stands while the new voters may not know`() {
+    @Test func `a removed voter campaigns until its removal is committed`() {
         var disk = RaftCourse.founding(1...1)
         let lists = [VoterLists(ids(1), next: ids(2)), VoterLists(ids(2))]
         let entries = lists.map { LogEntry(term: 1, content: .voters($0)) }
