@@ -122,7 +122,7 @@ final class ClientAcceptor {
             guard count <= shared.connectionsMax.load(ordering: .relaxed) else {
                 shared.connections.subtract(1, ordering: .relaxed)
                 shared.counters.connectionsRejected.add(1, ordering: .relaxed)
-                if case .secured = way {
+                if case .secured = origin {
                 } else {
                     var answer = TransmitBuffer()
                     answer.buffer.append("ERROR Too many open connections\r\n")
