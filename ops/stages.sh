@@ -4,6 +4,9 @@
 # Stages start in the order given, and each waits for the one before it. Two lists of names make exceptions:
 #   background   nothing waits for these; as many run at a time as there are cores
 #   alone        these also wait for the background stages before them
+#
+# If the variable resume_id names the state of the source, a stage that has passed with that id is not run again, unless
+# it is in the list always_run.
 
 # count_results LOG STATUS prints "PASSED FAILED SKIPPED" for a stage, from the last closing line in its log.
 # A stage that prints none counts as one test, and one that exits with an error has at least one failure.
@@ -47,7 +50,13 @@ end_tree() {
 # run_stage DIRECTORY NAME prints the stage's line, and writes "PASSED FAILED SKIPPED" to NAME.result.
 run_stage() {
     local name=$2 log=$1/$2.log result=$1/$2.result status=0 passed failed skipped unforced elapsed user system
-    local TIMEFORMAT='%0R %0U %0S'
+    local TIMEFORMAT='%0R %0U %0S' record=$1/$2.passed.${resume_id-}
+    if [[ -s $record && " ${always_run[*]-} " != *" $name "* ]]; then
+        cp "$record" "$result"
+        printf '%-16s ok     in an earlier run of the same source\n' "$name"
+        return
+    fi
+    rm -f "$1/$name".passed.*
     { time ("stage_$name" >"$log" 2>&1 </dev/null); } 2>"$1/$name.time" || status=$?
     read -r elapsed user system < <(tail -n 1 "$1/$name.time")
     read -r passed failed skipped < <(count_results "$log" "$status")
@@ -58,7 +67,11 @@ run_stage() {
         failed=$((failed + unforced)) skipped=$((skipped - unforced))
     fi
     echo "$passed $failed $skipped" >"$result"
-    ((failed == 0)) || touch "$1/$name.failed"
+    if ((failed > 0)); then
+        touch "$1/$name.failed"
+    elif [[ -n ${resume_id-} ]]; then
+        cp "$result" "$record"
+    fi
     printf '%-16s %-6s %5d s  %5d s of CPU  %5d passed\n' "$name" "$( ((failed == 0)) && echo ok || echo FAILED)" \
         "$elapsed" $((user + system)) "$passed"
 }
@@ -74,6 +87,14 @@ run_in_background() {
         run_stage "$directory" "$name" &
     done
     wait
+}
+
+# print_slowest DIRECTORY NAME… prints the 30 tests that took the most CPU time, of those whose logs state it.
+print_slowest() {
+    local name
+    for name in "${@:2}"; do
+        [[ ! -s $1/$name.result ]] || grep -aE '^ *[0-9.]+ s of CPU  ' "$1/$name.log" || true
+    done | LC_ALL=C sort -rn | awk 'NR == 1 { print "the slowest tests:" } NR <= 30'
 }
 
 # summarize DIRECTORY NAME… prints what failed, then the skipped tests, then the total. Returns 1 on a failure.
@@ -137,5 +158,6 @@ run_stages() {
         ! has_failed "$directory" || break
     done
     end_runners
+    print_slowest "$@"
     summarize "$@"
 }

@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import io
+import os
 import pathlib
 import random
 import re
@@ -28,10 +29,18 @@ sys.path[:0] = [str(HERE), str(HERE.parents[1] / "cluster")]
 import jobs  # noqa: E402
 import skips  # noqa: E402
 import support  # noqa: E402
+import topics  # noqa: E402
 from harness import ports  # noqa: E402
 
 # The groups of tests that jobs take. They are forked, so they find them here.
 _groups: list[list[unittest.TestCase]] = []
+
+SLOWEST_COUNT = 30
+
+
+def cpu_seconds() -> float:
+    """The CPU time of this process and of the descendants that have ended and were waited for."""
+    return sum(os.times()[:4])
 
 
 class Result(unittest.TestResult):
@@ -40,6 +49,9 @@ class Result(unittest.TestResult):
         self.chosen = chosen
         self.passed = self.failed = 0
         self.skip_lines: list[str] = []
+        self.cpu_times: list[tuple[float, str]] = []
+        # A test is also charged for the class fixtures that ran since the test before it.
+        self.cpu_counted = cpu_seconds()
 
     def startTest(self, test: unittest.TestCase) -> None:
         super().startTest(test)
@@ -78,6 +90,8 @@ class Result(unittest.TestResult):
     def stopTest(self, test: unittest.TestCase) -> None:
         super().stopTest(test)
         name = re.sub(r"^test ", "", test.id().rpartition(".")[2].replace("_", " "))
+        before, self.cpu_counted = self.cpu_counted, cpu_seconds()
+        self.cpu_times.append((self.cpu_counted - before, f"{type(test).__module__}: {name}"))
         outcome = "FAILED " if self.problems else "skipped" if self.reason else "ok     "
         print(f"{time.monotonic() - self.began:7.1f} s  {outcome} {name}{': ' if self.reason else ''}{self.reason}")
         for line in support.reports:
@@ -131,13 +145,13 @@ def grouped(tests: list[unittest.TestCase], isolated: bool) -> list[list[unittes
     return sorted(groups.values(), key=len, reverse=True)
 
 
-def run_group(index: int) -> tuple[str, int, int, list[str]]:
-    """In a job: the output of a group, how many tests passed and failed, and the lines of those that were skipped."""
+def run_group(index: int) -> tuple[str, int, int, list[str], list[tuple[float, str]]]:
+    """In a job: the output of a group, how many tests passed and failed, the lines of skips, and the CPU times."""
     ports.forget()
     result = Result(_groups[index])
     with contextlib.redirect_stdout(io.StringIO()) as output:
         unittest.TestSuite(_groups[index]).run(result)
-    return output.getvalue(), result.passed, result.failed, result.skip_lines
+    return output.getvalue(), result.passed, result.failed, result.skip_lines, result.cpu_times
 
 
 def run(tests: list[unittest.TestCase], job_count: int = 1) -> int:
@@ -148,13 +162,17 @@ def run(tests: list[unittest.TestCase], job_count: int = 1) -> int:
     if job_count > 1:
         isolated = jobs.have_namespaces()
         _groups = grouped(others, isolated)
-        for output, passed, failed, skip_lines in jobs.run(run_group, len(_groups), jobs=job_count, isolated=isolated):
+        outcomes = jobs.run(run_group, len(_groups), jobs=job_count, isolated=isolated)
+        for output, passed, failed, skip_lines, cpu_times in outcomes:
             print(output, end="", flush=True)
             result.passed += passed
             result.failed += failed
             result.skip_lines += skip_lines
-        others = []
+            result.cpu_times += cpu_times
+        others, result.cpu_counted = [], cpu_seconds()
     unittest.TestSuite(others + [test for test in tests if is_quiet(test)]).run(result)
+    for seconds, name in sorted(result.cpu_times, reverse=True)[:SLOWEST_COUNT]:
+        print(f"{seconds:7.1f} s of CPU  {name}")
     for line in result.skip_lines:
         print(line)
     print(f"{result.passed} passed, {result.failed} failed, {len(result.skip_lines)} skipped")
@@ -172,6 +190,7 @@ def main() -> int:
     parser.add_argument("--long", action="store_true", help="runs the tests that take long, instead of the others")
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="runs N tests at a time")
     parser.add_argument("--quiet-tests", choices=("skip", "only"), help="selects by the mark @support.quiet")
+    parser.add_argument("--topic", choices=topics.PATTERNS, help="only the files of this topic (topics.py)")
     parser.add_argument("names", nargs="*", help="parts of test names; all tests without")
     options = parser.parse_args()
     if not 1 <= options.jobs <= jobs.COUNT_MAX:
@@ -190,6 +209,8 @@ def main() -> int:
         chosen = [test for test in chosen if is_failed_import(test) or is_long(test) == options.long]
     if options.quiet_tests:
         chosen = [test for test in chosen if is_quiet(test) == (options.quiet_tests == "only")]
+    if options.topic:
+        chosen = [test for test in chosen if is_failed_import(test) or topics.of(test) == options.topic]
     if options.memcached:
         chosen = [test for test in chosen if getattr(test, "against_memcached", False)]
     again = [anew(test) for test in chosen for _ in range(options.repeat)]

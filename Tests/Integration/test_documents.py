@@ -8,6 +8,7 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
@@ -16,6 +17,7 @@ import unittest.mock
 import documents
 import run
 import skips
+import topics
 from documents import TOP
 from harness import nodes
 
@@ -51,8 +53,8 @@ class LinkTest(unittest.TestCase):
 
 
 class StageTest(unittest.TestCase):
-    def run_stages(self, *bodies: str, ci: str = "", lists: str = "") -> tuple[int, list[str]]:
-        directory = self.enterContext(tempfile.TemporaryDirectory())
+    def run_stages(self, *bodies: str, ci: str = "", lists: str = "", directory: str = "") -> tuple[int, list[str]]:
+        directory = directory or self.enterContext(tempfile.TemporaryDirectory())
         stages = "".join(f"stage_s{index}() {{ {body}; }}\n" for index, body in enumerate(bodies))
         names = " ".join(f"s{index}" for index in range(len(bodies)))
         script = f"set -euo pipefail; source ops/stages.sh; cd {directory}\n{lists}\n{stages}run_stages . {names}"
@@ -69,6 +71,42 @@ class StageTest(unittest.TestCase):
             "echo 5 cases measured, 0 skipped",
         )
         self.assertEqual((code, lines[-1]), (0, "29 passed, 0 failed, 0 skipped"))
+
+    def test_a_resumed_run_repeats_builds_and_what_has_not_passed_with_the_same_source(self) -> None:
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        trace = pathlib.Path(directory, "trace")
+        for source, last, expected in (
+            ("one", "false", ("abc", "4 passed, 1 failed, 0 skipped")),
+            ("one", "true", ("ac", "5 passed, 0 failed, 0 skipped")),
+            ("two", "true", ("abc", "5 passed, 0 failed, 0 skipped")),
+            ("", "false", ("abc", "4 passed, 1 failed, 0 skipped")),
+            ("two", "true", ("abc", "5 passed, 0 failed, 0 skipped")),
+        ):
+            bodies = "printf a >trace", "printf b >>trace; echo 3 passed, 0 failed", f"printf c >>trace; {last}"
+            _, lines = self.run_stages(*bodies, lists=f"resume_id={source} always_run=(s0)", directory=directory)
+            self.assertEqual((trace.read_text(), lines[-1]), expected)
+
+    def test_every_stage_is_listed_and_every_topic_has_a_stage(self) -> None:
+        script = (TOP / "ops/test").read_text()
+        listed = subprocess.check_output([TOP / "ops/test", "--list"], text=True).split()
+        stages = re.findall(r"^stage_(\w+)\(\)", script, re.M)
+        self.assertEqual(set(stages), {word for word in listed if not word.endswith(":")})
+        self.assertCountEqual(re.findall(r"long_tests (\w+)", script), topics.PATTERNS)
+
+    def test_the_slowest_tests_are_listed_with_the_cpu_time_of_their_processes(self) -> None:
+        class Sample(unittest.TestCase):
+            def test_busy(self) -> None:
+                subprocess.run([sys.executable, "-c", "import time\nwhile time.process_time() < 0.3: pass"], check=True)
+
+            def test_idle(self) -> None:
+                time.sleep(0.5)
+
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            run.run([Sample("test_idle"), Sample("test_busy")])
+        _, lines = self.run_stages(f"echo '{output.getvalue()}'", "echo '  100.0 s of CPU  other'")
+        slowest = [line.split() for line in lines[lines.index("the slowest tests:") + 1 : -2]]
+        self.assertEqual([words[-1] for words in slowest], ["other", "busy", "idle"])
+        self.assertGreater(float(slowest[1][0]), 0.2)
 
     def test_a_failed_stage_ends_the_run_and_is_counted(self) -> None:
         for body, total in (
