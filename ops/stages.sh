@@ -94,7 +94,9 @@ print_slowest() {
     local name
     for name in "${@:2}"; do
         [[ ! -s $1/$name.result ]] || grep -aE '^ *[0-9.]+ s of CPU  ' "$1/$name.log" || true
-    done | LC_ALL=C sort -rn | awk 'NR == 1 { print "the slowest tests:" } NR <= 30'
+    done | LC_ALL=C sort -rn | awk '
+        NR == 1 { print "the slowest tests:" }
+        NR <= 30 { seconds = $1; sub(/^ *[^ ]+/, ""); printf "%7s%s\n", seconds, $0 }'
 }
 
 # summarize DIRECTORY NAME… prints what failed, then the skipped tests, then the total. Returns 1 on a failure.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import itertools
 import os
 import pathlib
 import re
@@ -86,12 +87,17 @@ class StageTest(unittest.TestCase):
             _, lines = self.run_stages(*bodies, lists=f"resume_id={source} always_run=(s0)", directory=directory)
             self.assertEqual((trace.read_text(), lines[-1]), expected)
 
-    def test_every_stage_is_listed_and_every_topic_has_a_stage(self) -> None:
-        script = (TOP / "ops/test").read_text()
-        listed = subprocess.check_output([TOP / "ops/test", "--list"], text=True).split()
-        stages = re.findall(r"^stage_(\w+)\(\)", script, re.M)
-        self.assertEqual(set(stages), {word for word in listed if not word.endswith(":")})
-        self.assertCountEqual(re.findall(r"long_tests (\w+)", script), topics.PATTERNS)
+    def test_every_stage_is_in_exactly_one_part(self) -> None:
+        listed = subprocess.check_output([TOP / "ops/test", "--list"], text=True).splitlines()
+        parts = {name: stages.split() for name, stages in (line.split(":") for line in listed)}
+        only_quick = set(parts.pop("quick")) - set(parts["plain"])
+        stages = re.findall(r"^stage_(\w+)\(\)", (TOP / "ops/test").read_text(), re.M)
+        self.assertCountEqual(stages, [*only_quick, *itertools.chain(*parts.values())])
+
+    def test_every_topic_has_one_stage_and_each_of_its_patterns_matches_a_file(self) -> None:
+        self.assertCountEqual(re.findall(r"long_tests (\w+)", (TOP / "ops/test").read_text()), topics.PATTERNS)
+        patterns = " ".join(topics.PATTERNS.values()).split()
+        self.assertEqual([each for each in patterns if not any(TOP.glob(f"Tests/Integration/test_{each}.py"))], [])
 
     def test_the_slowest_tests_are_listed_with_the_cpu_time_of_their_processes(self) -> None:
         class Sample(unittest.TestCase):
