@@ -127,7 +127,7 @@ import Testing
             let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
             return RequestFrame(id: 0, epoch: 0, verb: verb, parameters: parameters, key: noKey)
         }
-        let repeated = RequestFrame.Verb.allCases.filter { !frame($0).isCarriedOutOnce }
+        let repeated = RequestFrame.Verb.allCases.filter { !frame($0).isNonIdempotent }
         #expect(repeated == [.get, .getAndTouch, .flush, .metaGet, .inspect, .list, .endRefill])
         #expect(RequestFrame.Verb.allCases.filter { frame($0).isRead } == [.get, .metaGet, .inspect])
         #expect(frame(.metaGet, .omitsValue).isRead)

@@ -63,21 +63,22 @@ extension Expiry {
 extension Outcome {
     /// The reply without its value.
     var head: ReplyHead {
+        // Each case encodes its own reply, so that the compiler needs no second switch.
         switch self {
-        case .hit(let item): ReplyHead(.hit, unique: item.unique, flags: item.flags)
-        case .told(let item, let facts): ReplyHead(.hit, unique: item.unique, flags: item.flags, facts: facts)
-        case .miss: ReplyHead(.miss)
-        case .stored(let unique, let valueBytes): ReplyHead(.stored, number: UInt64(valueBytes), unique: unique)
-        case .notStored: ReplyHead(.notStored)
-        case .exists: ReplyHead(.exists)
-        case .notFound: ReplyHead(.notFound)
-        case .deleted: ReplyHead(.deleted)
-        case .touched(let unique, let flags): ReplyHead(.touched, unique: unique, flags: flags)
+        case .hit(let item): PeerReply.hit(ItemAttributes(item)).head
+        case .told(let item, let facts): PeerReply.hit(ItemAttributes(item, facts: facts)).head
+        case .miss: PeerReply.miss().head
+        case .stored(let unique, let valueBytes): PeerReply.stored(unique: unique, valueBytes: valueBytes).head
+        case .notStored: PeerReply.notStored.head
+        case .exists: PeerReply.exists.head
+        case .notFound: PeerReply.notFound.head
+        case .deleted: PeerReply.deleted.head
+        case .touched(let unique, let flags): PeerReply.touched(unique: unique, flags: flags).head
         case .number(let value, let unique, let facts):
-            ReplyHead(.number, number: value, unique: unique, facts: facts)
-        case .nonNumeric: ReplyHead(.nonNumeric)
-        case .tooLarge: ReplyHead(.tooLarge)
-        case .outOfMemory: ReplyHead(.outOfMemory)
+            PeerReply.counter(value: value, unique: unique, facts: facts).head
+        case .nonNumeric: PeerReply.nonNumeric.head
+        case .tooLarge: PeerReply.tooLarge.head
+        case .outOfMemory: PeerReply.outOfMemory.head
         }
     }
 
@@ -99,6 +100,11 @@ extension Outcome {
         }
         return value
     }
+}
+
+extension ItemAttributes {
+    @inline(__always)
+    init(_ item: ItemView, facts: ItemFacts? = nil) { self.init(unique: item.unique, flags: item.flags, facts: facts) }
 }
 
 extension ItemView {

@@ -69,27 +69,3 @@ extension RequestFrame {
         verb.rawValue | role.rawValue &<< verbBits
     }
 }
-
-extension ReplyHead {
-    /// A `miss` of a cache-aside key, or `refilling`.
-    ///
-    /// - Parameters:
-    ///   - slack: see `boundSlack`.
-    ///   - isAwaited: other readers wait for this client's refill.
-    @inlinable
-    public init(_ status: ReplyStatus, bound: UInt64, slack: UInt64 = 0, isAwaited: Bool = false) {
-        self.init(status, number: bound, flags: UInt32(min(slack, 1 << 31 - 1)) << 1 | (isAwaited ? 1 : 0))
-    }
-
-    /// The bound of a miss; 0 if it has none, or is no miss.
-    @inlinable
-    public var bound: UInt64 { status == .miss ? number : 0 }
-
-    /// The key was not invalidated between this bound and those that are lower by up to this much.
-    @inlinable
-    public var boundSlack: UInt64 { status == .miss ? UInt64(flags >> 1) : 0 }
-
-    /// Whether other readers wait for the refill that follows this miss.
-    @inlinable
-    public var isRefillAwaited: Bool { status == .miss && flags & 1 != 0 }
-}

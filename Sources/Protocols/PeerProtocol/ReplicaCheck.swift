@@ -43,3 +43,23 @@ package struct ReplicaCheck: Hashable, Sendable {
         for _ in 0..<count { versions.append(Version(slot: try reader.integer(), version: try reader.integer())) }
     }
 }
+
+extension RequestFrame {
+    /// Appends this plain read as a failover read, which has a check as its value. No other read has a value.
+    package func append(asFailoverReadWith check: ReplicaCheck, to buffer: inout ByteBuffer) {
+        let start = buffer.count
+        append(to: &buffer)
+        check.append(to: &buffer)
+        Frame.end(start, in: &buffer)
+    }
+
+    /// Of a plain read: whether it is a failover read.
+    @inlinable
+    public var hasReplicaCheck: Bool { !value.isEmpty }
+
+    /// Of a failover read: its check; nil if that is malformed.
+    package var replicaCheck: ReplicaCheck? {
+        var reader = ByteReader(value)
+        return try? ReplicaCheck(&reader)
+    }
+}

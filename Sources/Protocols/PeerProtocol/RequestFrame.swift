@@ -48,7 +48,7 @@ public struct RequestFrame {
     /// Identifies the client's connection, whose own writes do not count as changes of a key; 0: unknown.
     public var writer: UInt32 = 0
     /// The primary's steady time, in milliseconds, from which the client may have given up on this write. If the key has
-    /// changed since, the primary responds `overtaken`. 0: it may not. The field may also have `asksTimeBit`.
+    /// changed since, the primary responds `resend`. 0: it may not. The field may also have `asksTimeBit`.
     public var abandonableAt: UInt64 = 0
     /// Of a frame with an age: a lower bound of the primary's steady time when that age was taken. 0: unknown.
     public var sentAt: UInt64 = 0
@@ -92,7 +92,7 @@ public struct RequestFrame {
 
     /// Whether it must not take effect twice. A read may be repeated, also one that touches.
     @inlinable
-    public var isCarriedOutOnce: Bool {
+    public var isNonIdempotent: Bool {
         switch verb {
         case .get, .metaGet, .inspect, .getAndTouch, .flush, .list, .endRefill: false
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .increment, .decrement, .touch, .delete, .discard:
@@ -100,9 +100,13 @@ public struct RequestFrame {
         }
     }
 
+    /// Another name for `isNonIdempotent`.
+    @inlinable
+    public var isCarriedOutOnce: Bool { isNonIdempotent }
+
     /// Whether a primary must recognize its retries: it must apply only once, or a win may have to be reported again.
     @inlinable
-    public var isRemembered: Bool { isCarriedOutOnce || verb == .metaGet }
+    public var isRemembered: Bool { isNonIdempotent || verb == .metaGet }
 
     /// Whether it has no visible effect other than selecting a winner. Without a primary it ends as a miss.
     @inlinable
@@ -118,7 +122,7 @@ public struct RequestFrame {
 
     /// Whether a hit is answered with the item's value.
     @inlinable
-    public var returnsValue: Bool { !isCarriedOutOnce && verb != .flush && !parameters.options.contains(.omitsValue) }
+    public var returnsValue: Bool { !isNonIdempotent && verb != .flush && !parameters.options.contains(.omitsValue) }
 
     /// Of a request that returns a value: the primary may answer `deferred` if the value is longer than this. 0: it may not.
     ///
@@ -279,185 +283,5 @@ public struct RequestFrame {
     public static func abandonableOffset(inFrame frame: UnsafeRawBufferPointer) -> Int {
         optionsOffset + 2
             + (frame.loadUnaligned(fromByteOffset: optionsOffset, as: UInt16.self) == 0 ? 0 : parametersBytes)
-    }
-}
-
-/// What a primary answers.
-public enum ReplyStatus: UInt8, Sendable {
-    case hit = 1
-    case miss = 2
-    case stored = 3
-    case notStored = 4
-    case exists = 5
-    case notFound = 6
-    case deleted = 7
-    case touched = 8
-    case number = 9
-    case nonNumeric = 10
-    case tooLarge = 11
-    case outOfMemory = 12
-    /// A command that concerns no single key is carried out.
-    case done = 13
-    /// The asked node is not the primary; `number` is the epoch that it knows, the value names the primary (an id
-    /// and a generation), or is empty.
-    case notPrimary = 14
-    /// The primary lost the slice, or its lease, before it could answer: whether the request took effect is unknown.
-    case unknown = 15
-    /// A bound of the primary was reached; nothing took effect.
-    case busy = 16
-    /// The request may have been executed, but too long ago for the primary to have a record of it.
-    case forgotten = 17
-    /// The value exceeds the request's allowance while the link has a backlog; `number` is its length. Nothing took effect.
-    case deferred = 18
-    /// The key changed after the request's `abandonableAt`, or its ages are outdated; `number` is the primary's steady time.
-    /// Nothing took effect. With the id 0, which no request has, it only reports that time.
-    case overtaken = 19
-    /// A replica cannot answer a read yet. The value is a `ReplicaCheck`, then the node to ask next unless it is the same.
-    case unverified = 20
-    /// A gateway may not ask for this; `number` is a `Denial`. Nothing took effect.
-    case denied = 21
-    /// The key may have changed within the request's `abandonedAgeMilliseconds`. Nothing took effect.
-    case superseded = 22
-    /// The key is missing, and another client is refilling it; `number` is the bound of a miss. `refillEnded` follows.
-    case refilling = 23
-    /// With the id 0: the reads that wait for the key whose hash is `number` are worth another attempt.
-    case refillEnded = 24
-    /// A hit without its value, because the request's validator, `number`, is current; see `Validation`.
-    case unchanged = 25
-    /// Another read is to fetch the value, whose validator is `number`. Nothing took effect.
-    case changed = 26
-}
-
-/// A primary's reply without the value. The same type is used between nodes, in pending replies and for clients.
-public struct ReplyHead: Sendable {
-    public var status: ReplyStatus
-    /// The counter's number, the length of what was stored, an epoch, a hit's validator or a miss's bound, by `status`.
-    public var number: UInt64
-    /// The CAS unique of the item, where there is one.
-    public var unique: UInt64
-    public var flags: UInt32
-    /// What a meta command may ask about the item; travels only where the status has it.
-    public var facts: ItemFacts?
-
-    @inlinable
-    public init(
-        _ status: ReplyStatus,
-        number: UInt64 = 0,
-        unique: UInt64 = 0,
-        flags: UInt32 = 0,
-        facts: ItemFacts? = nil
-    ) {
-        self.status = status
-        self.number = number
-        self.unique = unique
-        self.flags = flags
-        self.facts = facts
-    }
-
-    /// The node has reached a limit, and the request is to wait at its coordinator. Nothing took effect.
-    ///
-    /// It is a `notPrimary`, which every release repeats. Peer protocol 16 would pass `busy` on to its client.
-    @inlinable public static var later: ReplyHead { ReplyHead(.notPrimary, flags: 1) }
-
-    @inlinable public var isLater: Bool { status == .busy || (status == .notPrimary && flags == 1) }
-}
-
-/// A response to a `RequestFrame`. `value` points into the frame that it was read from.
-public struct ResponseFrame {
-    public var id: UInt64
-    public var head: ReplyHead
-    public var value: UnsafeRawBufferPointer
-
-    @inlinable
-    public init(
-        id: UInt64,
-        _ head: ReplyHead,
-        value: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
-    ) {
-        self.id = id
-        self.head = head
-        self.value = value
-    }
-
-    /// The `id` alone, of a frame's body.
-    @inlinable
-    public static func id(in body: UnsafeRawBufferPointer) throws(MalformedBytes) -> UInt64 {
-        var reader = ByteReader(body)
-        var fields = try reader.fields()
-        return try fields.integer()
-    }
-
-    /// Set in the status byte if `ItemFacts` follow.
-    @inlinable static var factsBit: UInt8 { 0x80 }
-
-    @inlinable
-    public func append(to buffer: inout ByteBuffer) {
-        let start = Frame.begin(.response, in: &buffer)
-        buffer.appendInteger(id)
-        buffer.append(head.facts == nil ? head.status.rawValue : head.status.rawValue | Self.factsBit)
-        buffer.appendInteger(head.number)
-        buffer.appendInteger(head.unique)
-        buffer.appendInteger(head.flags)
-        if let facts = head.facts { buffer.append(facts) }
-        Frame.endFields(start, in: &buffer)
-        buffer.append(value)
-        Frame.end(start, in: &buffer)
-    }
-
-    @inlinable
-    public init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
-        var reader = ByteReader(body)
-        var fields = try reader.fields()
-        id = try fields.integer()
-        let code = try fields.integer(UInt8.self)
-        guard let status = ReplyStatus(rawValue: code & ~Self.factsBit) else { throw MalformedBytes() }
-        head = ReplyHead(status)
-        head.number = try fields.integer()
-        head.unique = try fields.integer()
-        head.flags = try fields.integer()
-        if code & Self.factsBit != 0 { head.facts = try fields.facts() }
-        value = try reader.rest()
-    }
-}
-
-extension ByteBuffer {
-    @usableFromInline
-    mutating func append(_ facts: ItemFacts) {
-        appendInteger(facts.unixSeconds)
-        appendInteger(facts.expiryBefore)
-        appendInteger(facts.expiry)
-        appendInteger(facts.idleSeconds)
-        appendInteger(facts.valueBytes)
-        append(facts.metaFlags.rawValue)
-        let bits: UInt8 =
-            (facts.isFetched ? 1 : 0) | (facts.isWinner ? 2 : 0) | (facts.isCreated ? 4 : 0)
-            | (facts.isKnown ? 8 : 0)
-        append(bits)
-    }
-}
-
-extension ByteReader {
-    @usableFromInline
-    mutating func facts() throws(MalformedBytes) -> ItemFacts {
-        var facts = ItemFacts()
-        facts.unixSeconds = try integer()
-        facts.expiryBefore = try integer()
-        facts.expiry = try integer()
-        facts.idleSeconds = try integer()
-        facts.valueBytes = try integer()
-        facts.metaFlags = try metaFlags()
-        let bits = try integer(UInt8.self)
-        guard bits < 16 else { throw MalformedBytes() }
-        facts.isFetched = bits & 1 != 0
-        facts.isWinner = bits & 2 != 0
-        facts.isCreated = bits & 4 != 0
-        facts.isKnown = bits & 8 != 0
-        return facts
-    }
-
-    mutating func metaFlags() throws(MalformedBytes) -> MetaFlags {
-        let metaFlags = MetaFlags(rawValue: try integer())
-        guard metaFlags.isSubset(of: .all) else { throw MalformedBytes() }
-        return metaFlags
     }
 }

@@ -490,7 +490,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.ask(reader, get).isEmpty)
         StoredKey.prefix(of: tenant).withUnsafeBytes {
             var frame = RequestFrame(id: 0, epoch: 0, verb: .endRefill, key: $0)
-            (frame.refillHash, frame.bound) = (KeyHash.hash(key), miss?.bound ?? 0)
+            (frame.refillHash, frame.bound) = (KeyHash.hash(key), miss?.missBound.value ?? 0)
             rig.node.receive(frame)
         }
         rig.settle()

@@ -124,6 +124,6 @@ package struct GatewayLink: Sendable {
             try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
             withExtendedLifetime(removal) {}
         }
-        turn.send(to: .link(number)) { ResponseFrame(id: frame.id, ReplyHead(.tooLarge)).append(to: &$0) }
+        turn.send(to: .link(number)) { ResponseFrame(id: frame.id, reply: .tooLarge).append(to: &$0) }
     }
 }

@@ -8,7 +8,9 @@ import PeerProtocol
 //      ▲     └─▶ another node ─▶ response ─┘              │
 //      └──────────────── resume ◀──────── WaitTable ◀─────┘
 //
-// A limit only delays a request. `expire` alone turns one into a miss or an error: at its deadline, or in a known outage.
+// A limit only delays a request. `expire` turns one into a miss or an error at its deadline, or in a known outage. A request
+// also ends without its result if the disk is late with a read (`giveUpOnDisk`), if it is an abandoned write that is dropped,
+// or if the primary has `forgotten` or `denied` it. `FalseMisses` counts the reads among them.
 
 /// What follows from an attempt.
 enum NextStep {
@@ -18,8 +20,8 @@ enum NextStep {
     case awaitPrimaryRoom(PeerNumber)
     case awaitClientRoom(valueBytes: Int)
     case awaitRecord(hash: UInt64)
-    /// With the primary's `refilling`.
-    case awaitRefill(ReplyHead)
+    /// The read gets `miss` if it may not wait.
+    case awaitRefill(miss: ReplyHead)
 }
 
 /// Makes the attempts of a worker's open requests. Its helpers each decide one thing, and know nothing of each other.
@@ -151,11 +153,11 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         {
             request.pointee.abandon(abandonment, checksKey: routes.checksAbandonedKeys, configuration.rules)
             if request.pointee.substitute == .drop {
-                return finish(id, request, ReplyView(ReplyHead(.notStored)), &delegate, turn.now)
+                return finish(id, request, ReplyView(reply: .notStored), &delegate, turn.now)
             }
         }
         guard peer == routes.own, let shards else { return forward(id, request, to: peer, &delegate, &turn) }
-        if request.pointee.isRemembered, request.pointee.mayBeDone || !request.pointee.isCarriedOutOnce {
+        if request.pointee.isRemembered, request.pointee.mayBeDone || !request.pointee.isNonIdempotent {
             forwarder.sign(request, turn.context)
         }
         let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
@@ -193,7 +195,8 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .pending: request.pointee.executeHere()
         case .missed(let head):
             request.pointee.executeHere()
-            let step: NextStep = head.status == .refilling ? .awaitRefill(head) : .reply(ReplyView(head))
+            let step: NextStep =
+                head.status == .refilling ? .awaitRefill(miss: head.missWithoutWait) : .reply(ReplyView(head))
             follow(step, id, request, &delegate, &turn)
         case .later: follow(.awaitPrimaryRoom(.none), id, request, &delegate, &turn)
         case .awaitsItem: follow(.awaitRecord(hash: hash), id, request, &delegate, &turn)
@@ -233,31 +236,40 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) {
         if FailoverReads.isAttempt(response.id) { return receiveFailover(response, from: peer, &delegate, turn.now) }
+        let reply = response.reply
         if outages.hasSuspects {
-            outages.receive(response, from: peer, routes)
+            outages.receive(reply, id: response.id, from: peer, routes)
             routes.failed = outages.failed
         }
-        if response.head.status == .overtaken { forwarder.noteTime(response.head.number, of: peer, turn.context) }
+        switch reply {
+        case .clockReading(let time), .resend(let time): forwarder.noteTime(time, of: peer, turn.context)
+        default: break
+        }
         if let request = requests[response.id], case .forwarded(let asked) = request.pointee.state,
             asked == peer || request.pointee.isAnswerable
         {
-            if let step = forwarder.step(after: response, from: asked, to: request, routes) {
-                if response.head.status == .forgotten { counters.ambiguous += 1 }
+            if let step = forwarder.step(after: reply, in: response, from: asked, to: request, routes) {
+                if case .forgotten = reply { counters.ambiguous += 1 }
                 follow(step, response.id, request, &delegate, &turn)
-            } else if let reply = near.reply(to: request, response, &counters, turn.now) {
-                finish(response.id, request, reply, &delegate, turn.now)
+            } else if let result = near.result(of: request, reply, in: response, &counters, turn.now) {
+                finish(response.id, request, result, &delegate, turn.now)
             } else {
                 attempt(response.id, request, at: asked, &delegate, &turn)
             }
         }
-        if requests.waits.count > 0 { wakeReaders(by: response, &delegate, turn.now) }
+        if requests.waits.count > 0 { wakeReaders(by: reply, in: response, &delegate, turn.now) }
     }
 
     @inline(never)
-    private mutating func wakeReaders(by response: ResponseFrame, _ delegate: inout Delegate, _ now: Now) {
-        if response.head.status == .refillEnded { return requests.waits.wake(.refill(hash: response.head.number)) }
+    private mutating func wakeReaders(
+        by reply: PeerReply,
+        in response: ResponseFrame,
+        _ delegate: inout Delegate,
+        _ now: Now
+    ) {
+        if case .refillEnded(let hash) = reply { return requests.waits.wake(.refill(hash: hash)) }
         let fetch = WaitReason.fetch(leader: response.id)
-        while !configuration.rules.validatesAfterFetches, response.head.status == .hit,
+        while !configuration.rules.validatesAfterFetches, case .hit = reply,
             let row = requests.waits.first(of: fetch), case .request(let id) = requests.waits[row].waiter
         {
             requests.finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now.instant)
@@ -268,10 +280,11 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Takes a reply that this node's shard has held back.
     @inline(__always)
     mutating func complete(_ id: UInt64, _ reply: Reply, _ delegate: inout Delegate, _ now: Now) {
-        if reply.head.status == .refillEnded { return requests.waits.wake(.refill(hash: reply.head.number)) }
+        let decoded = PeerReply(reply.head)
+        if case .refillEnded(let hash) = decoded { return requests.waits.wake(.refill(hash: hash)) }
         guard let request = requests[id] else { return }
         // A read can be retried, because the next primary has the item.
-        if reply.head.status == .unknown, !request.pointee.isCarriedOutOnce {
+        if case .unknown = decoded, !request.pointee.isNonIdempotent {
             return repeatLost(id, request, now.instant)
         }
         reply.withValue { finish(id, request, ReplyView(reply.head, value: $0), &delegate, now) }
@@ -316,7 +329,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
             let until = readRecord(hash, turn.now)
             requests.wait(id, request, for: .record(hash: hash), until: until, bytes: WaitTable.waiterBytes)
-        case .awaitRefill(let head): awaitRefill(id, request, head, &delegate, turn.now)
+        case .awaitRefill(let miss): awaitRefill(id, request, miss: miss, &delegate, turn.now)
         }
     }
 
@@ -370,8 +383,43 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return min(next, requests.waits[first].until)
     }
 
-    /// Has a record read, and returns when the disk can first be late with it. The key's shard must not be locked.
-    mutating func readRecord(_ hash: UInt64, _ now: Now) -> Instant {
+    /// Lets another process's request wait for its item, which is on disk. Returns the reply if it does not wait.
+    ///
+    /// Unlike a request of this worker's clients, it has no row in `requests`: its own coordinator repeats it.
+    mutating func awaitRecord(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        isDiskLate: Bool,
+        _ now: Now
+    ) -> PeerReply? {
+        let (buffers, rules) = (configuration.buffers, configuration.rules)
+        let valueBytes = frame.returnsValue ? shards?.valueBytes(hash, frame.key, now) ?? 0 : 0
+        if isDiskLate || records.isStalled(for: hash, now.instant) {
+            guard frame.isRead else { return .later }
+            requests.statistics.lookupTimeouts += 1
+            guard routes.role(in: Slice.index(of: hash)) == .primary else { return .later }
+            requests.statistics.falseMisses.diskTimeout += 1
+            return .miss()
+        }
+        // The request's coordinator has reserved memory for the allowance.
+        let unreserved = valueBytes > frame.allowanceBytes ? valueBytes : 0
+        if unreserved > buffers.smallBytes, frame.allowanceBytes > 0 { return .deferred(valueBytes: valueBytes) }
+        guard requests.waits.remote.bytes < buffers.pendingLookupBytes else {
+            requests.statistics.lookupOverflows += 1
+            return frame.isRead && !rules.limitsDelayReads ? .miss() : .later
+        }
+        // If this node kept a write, it could run after its own retry and after later writes.
+        let kept = frame.isRead || !rules.returnsDiskWrites ? frame.encoded : nil
+        var wait = WaitTable.Wait(waiter: .remote(caller, id: frame.id, frame: kept), reason: .record(hash: hash))
+        wait.until = readRecord(hash, now)
+        wait.bytes = WaitTable.waiterBytes + (kept?.count ?? 0) + unreserved
+        requests.waits.add(wait)
+        return nil
+    }
+
+    /// Begins to read a record, and returns when the disk can first be late with it. The key's shard must not be locked.
+    private mutating func readRecord(_ hash: UInt64, _ now: Now) -> Instant {
         records.add(hash: hash, requests.waits) { [shards] in
             shards?.withShard(of: Slice.index(of: hash)) { $0.diskItem(hash: hash, now: now) }
         }
@@ -384,12 +432,10 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private mutating func awaitRefill(
         _ id: UInt64,
         _ request: Pending,
-        _ refilling: ReplyHead,
+        miss: ReplyHead,
         _ delegate: inout Delegate,
         _ now: Now
     ) {
-        var miss = refilling
-        miss.status = .miss
         // The last attempt needs time before the read itself times out.
         let timeout = request.pointee.deadline.milliseconds(since: request.pointee.since)
         let wait = min(routes.topology.cacheAside.waitMilliseconds, timeout / 4 * 3)
@@ -397,7 +443,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard now.instant < until, delegate.beginWait(of: request, id: id, now.instant) else {
             return finish(id, request, ReplyView(miss), &delegate, now)
         }
-        request.pointee.beginRefillWait(bound: miss.bound)
+        request.pointee.beginRefillWait(bound: miss.missBound.value)
         let reason = WaitReason.refill(hash: KeyHash.hash(request.pointee.key))
         requests.wait(id, request, for: reason, until: until, bytes: WaitTable.waiterBytes)
         requests.statistics.lookupWaits += 1
@@ -415,19 +461,19 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ now: Now
     ) {
         if reply.status == .unknown || request.pointee.isKept { deletes.noteEnd(of: request, reply.status, now) }
-        if reply.status == .denied, !request.pointee.isCarriedOutOnce { requests.statistics.falseMisses.denied += 1 }
+        if reply.status == .denied, !request.pointee.isNonIdempotent { requests.statistics.falseMisses.denied += 1 }
         requests.finish(id, reply, ending, &delegate, now.instant)
     }
 
     /// Ends a request that has no result: a read misses, and a write fails. A removal that the write timeout has cut short
     /// stays in the table without its caller.
     private mutating func expire(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ now: Now) {
-        let (reply, isOutage) = (ReplyView(ReplyHead(.unknown)), routes.isInOutage(request.pointee.slice))
+        let (reply, isOutage) = (ReplyView(reply: .unknown), routes.isInOutage(request.pointee.slice))
         if request.pointee.isDetached { return finish(id, request, reply, as: .timedOut, &delegate, now) }
         counters.timedOut += 1
-        let isUnclear = request.pointee.mayBeDone && request.pointee.isCarriedOutOnce
+        let isUnclear = request.pointee.mayBeDone && request.pointee.isNonIdempotent
         if isUnclear { counters.ambiguous += 1 }
-        if !request.pointee.isCarriedOutOnce { requests.statistics.falseMisses.countExpiry(isOutage: isOutage) }
+        if !request.pointee.isNonIdempotent { requests.statistics.falseMisses.countExpiry(isOutage: isOutage) }
         guard request.pointee.isRemoval, !isOutage, configuration.writeMilliseconds < configuration.requestMilliseconds
         else {
             let ending: RequestEnding = request.pointee.isUnsent && !isUnclear ? .unserved : .timedOut
@@ -446,7 +492,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard routes.role(in: request.pointee.slice) == .primary else { return park(id, request, turn.now.instant) }
         requests.statistics.falseMisses.diskTimeout += 1
         request.pointee.executeHere()
-        finish(id, request, ReplyView(ReplyHead(.miss)), &delegate, turn.now)
+        finish(id, request, ReplyView(reply: .miss()), &delegate, turn.now)
     }
 
     // MARK: - Reads at the replicas
@@ -512,17 +558,18 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ now: Now
     ) {
         guard let (id, request) = read(of: response.id) else { return }
-        switch response.head.status {
+        let reply = response.reply
+        switch reply {
         case .hit, .miss, .unchanged:
-            guard let reply = near.reply(to: request, response, &counters, now) else {
+            guard let result = near.result(of: request, reply, in: response, &counters, now) else {
                 return schedule(response.id, after: failover.restart(response.id), now.instant)
             }
             counters.failoverReads += 1
-            finish(id, request, reply, &delegate, now)
-        case .deferred where response.isValueSize && request.pointee.returnsValue:
-            requests.deferValue(id, request, valueBytes: Int(response.head.number), &delegate, now.instant)
+            finish(id, request, result, &delegate, now)
+        case .deferred(let valueBytes?) where request.pointee.returnsValue:
+            requests.deferValue(id, request, valueBytes: valueBytes, &delegate, now.instant)
         default:
-            guard let pause = failover.receive(response, from: peer, routes.topology) else { return }
+            guard let pause = failover.receive(reply, in: response, from: peer, routes.topology) else { return }
             schedule(response.id, after: pause, now.instant)
         }
     }

@@ -77,14 +77,15 @@ struct FailoverReads {
     }
 
     /// Takes an `unverified` or `notPrimary` response; nil if it is outdated.
-    mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ topology: Topology) -> UInt64? {
+    mutating func receive(
+        _ reply: PeerReply,
+        in response: ResponseFrame,
+        from peer: PeerNumber,
+        _ topology: Topology
+    ) -> UInt64? {
         guard repeatStep(response.id, at: peer) else { return nil }
-        var reader = ByteReader(response.value)
-        guard response.head.status == .unverified, let check = try? ReplicaCheck(&reader) else {
-            return restart(response.id)
-        }
-        let next = (try? reader.nodeGeneration()).map { topology.number(of: $0) ?? .none }
-        return proceed(response.id, to: next, check)
+        guard case .unverified = reply, let (check, next) = response.referral else { return restart(response.id) }
+        return proceed(response.id, to: next.map { topology.number(of: $0) ?? .none }, check)
     }
 
     /// - Parameter next: nil to ask the same replica again.
@@ -110,7 +111,7 @@ struct FailoverReads {
         return min(4 << UInt64(min(old.restartCount, 8)), Self.pauseMillisecondsMax)
     }
 
-    /// Sends the read with a check as its value.
+    /// Sends a read to a replica as a failover read.
     static func send(
         _ read: RequestFrame,
         as id: UInt64,
@@ -121,11 +122,12 @@ struct FailoverReads {
         var frame = read
         (frame.id, frame.cacheAside) = (id, .none)
         frame.stopSharingFetch()
-        turn.send(to: .peer(peer)) { buffer in
-            let start = buffer.count
-            frame.append(to: &buffer)
-            check.append(to: &buffer)
-            Frame.end(start, in: &buffer)
-        }
+        turn.send(to: .peer(peer)) { frame.append(asFailoverReadWith: check, to: &$0) }
     }
+}
+
+extension RequestFrame {
+    /// Whether a coordinator has sent this read to a replica because the primary is silent.
+    @inline(__always)
+    var isFailoverRead: Bool { hasReplicaCheck && isPlainRead }
 }

@@ -191,7 +191,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         finish: Finish
     ) {
         guard hasRoom, let list = try? FlushList(frame.value) else {
-            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, ReplyHead(.busy)).append(to: &$0) }
+            turn.send(to: .link(link)) { ResponseFrame(id: frame.id, reply: .busy).append(to: &$0) }
             return
         }
         var flush = newFlush(
@@ -289,11 +289,11 @@ struct FlushCoordinator<Tag>: ~Copyable {
     }
 
     /// Completes the local flush of one slice. It is either replicated, or its outcome is unknown.
-    mutating func complete(_ id: UInt64, _ status: ReplyStatus, _ turn: inout Turn, finish: Finish) {
+    mutating func complete(_ id: UInt64, _ reply: PeerReply, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: id) else { return }
         let slice = Int(truncatingIfNeeded: id) & (Slice.count - 1)
         guard flushes[index].slices[slice] == .here else { return }
-        if status == .done {
+        if case .done = reply {
             flushes[index].change(slice, to: .flushed)
         } else if case .client = flushes[index].requester {
             flushes[index].change(slice, to: .missing)
@@ -308,12 +308,13 @@ struct FlushCoordinator<Tag>: ~Copyable {
         guard let index = index(ofFlush: response.id),
             let inquiry = flushes[index].inquiries.firstIndex(where: { $0.id == response.id && $0.peer == peer })
         else { return }
-        if response.head.status == .done, let slices = try? FlushedSlices(response.value) {
+        let reply = response.reply
+        if case .done = reply, let slices = try? FlushedSlices(response.value) {
             for slice in slices where flushes[index].slices[slice] == .elsewhere {
                 flushes[index].change(slice, to: .flushed)
             }
         }
-        if let denial = Denial(response.head), case .client(let tag) = flushes[index].requester {
+        if case .denied(let denial) = reply, case .client(let tag) = flushes[index].requester {
             flushes.remove(at: index)
             return finish(tag, .denied(denial))
         }
@@ -365,7 +366,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 FlushedSlices.append(slice, to: &list)
             }
             turn.send(to: .link(link)) {
-                ResponseFrame(id: id, ReplyHead(.done), value: list.bytes).append(to: &$0)
+                ResponseFrame(id: id, reply: .done, value: list.bytes).append(to: &$0)
             }
         }
     }

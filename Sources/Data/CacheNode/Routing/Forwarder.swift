@@ -77,7 +77,7 @@ struct Forwarder<Tag>: ~Copyable {
     ) {
         let now = turn.now.instant
         let isAnswerable =
-            routes.mayReplicasRespond && request.pointee.isCarriedOutOnce && !request.pointee.mayBeDone
+            routes.mayReplicasRespond && request.pointee.isNonIdempotent && !request.pointee.mayBeDone
             && worker < UInt16(UInt8.max) && trustsReplicas(now)
         let epoch = routes.epoch(of: request.pointee.slice)
         request.pointee.address(to: peer, id: id, epoch: epoch, replyWorker: isAnswerable ? UInt8(worker) : nil, now)
@@ -99,7 +99,7 @@ struct Forwarder<Tag>: ~Copyable {
 
     // MARK: - Responses
 
-    /// Takes the steady time in a node's `overtaken`.
+    /// Takes the steady time that a node has reported.
     mutating func noteTime(_ time: UInt64, of peer: PeerNumber, _ context: Context) {
         clocks.receive(time, from: peer, now: context.latestInstant)
     }
@@ -107,20 +107,21 @@ struct Forwarder<Tag>: ~Copyable {
     /// What follows from a response; nil if it is the request's result.
     @inline(__always)
     func step(
-        after response: ResponseFrame,
+        after reply: PeerReply,
+        in response: ResponseFrame,
         from peer: PeerNumber,
         to request: Pending,
         _ routes: borrowing RouteTable
     ) -> NextStep? {
-        switch response.head.status {
-        case .busy, .notPrimary:
-            if response.head.isLater { return .awaitPrimaryRoom(peer) }
+        switch reply {
+        case .later, .busy: return .awaitPrimaryRoom(peer)
+        case .notPrimary(let epoch):
             let isFirst = request.pointee.countRedirect()
-            let hint = primary(namedIn: response.value, routes)
+            let hint = primary(namedIn: response, routes)
             // A node names itself if it serves the slice in an epoch that this one did not know.
-            let isNews = hint == peer ? request.pointee.learn(epoch: response.head.number) : isFirst && hint != .none
+            let isNews = hint == peer ? request.pointee.learn(epoch: epoch) : isFirst && hint != .none
             return isNews ? .attempt(at: hint) : .awaitPrimary
-        case .overtaken:
+        case .resend:
             request.pointee.countRefusal()
             return .attempt(at: peer)
         case .superseded:
@@ -129,17 +130,16 @@ struct Forwarder<Tag>: ~Copyable {
         case .unknown:
             request.pointee.loseAnswer()
             return .awaitPrimary
-        case .deferred where request.pointee.returnsValue && response.isValueSize:
-            return .awaitClientRoom(valueBytes: Int(response.head.number))
-        case .refilling: return .awaitRefill(response.head)
-        case .forgotten: return .reply(ReplyView(ReplyHead(.unknown)))
+        case .deferred(let valueBytes?) where request.pointee.returnsValue:
+            return .awaitClientRoom(valueBytes: valueBytes)
+        case .refilling: return .awaitRefill(miss: response.head.missWithoutWait)
+        case .forgotten: return .reply(ReplyView(reply: .unknown))
         default: return nil
         }
     }
 
-    private func primary(namedIn value: UnsafeRawBufferPointer, _ routes: borrowing RouteTable) -> PeerNumber {
-        var reader = ByteReader(value)
-        guard let nodeGeneration = try? reader.nodeGeneration() else { return .none }
+    private func primary(namedIn response: ResponseFrame, _ routes: borrowing RouteTable) -> PeerNumber {
+        guard let nodeGeneration = response.namedPrimary else { return .none }
         return routes.topology.number(of: nodeGeneration) ?? .none
     }
 

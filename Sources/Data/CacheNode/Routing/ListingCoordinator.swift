@@ -92,16 +92,18 @@ struct ListingCoordinator<Tag>: ~Copyable {
 
     mutating func receive(_ response: ResponseFrame, now: Instant, finish: Finish) {
         guard let index = fetches.firstIndex(where: { $0.id == response.id }) else { return }
-        take(response.head, items: response.value, index, now, finish)
+        take(response.reply, items: response.value, index, now, finish)
         refreshDeadline()
     }
 
     /// Answers another node's `list` request.
     func serve(_ frame: RequestFrame, link: UInt32, _ turn: inout Turn) {
         var items = ByteBuffer()
-        var head = ReplyHead(.busy)
-        if let request = try? ListingRequest(frame.value) { head = scan(request, isLocal: false, turn.context, &items) }
-        turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head, value: items.bytes).append(to: &$0) }
+        var reply = PeerReply.busy
+        if let request = try? ListingRequest(frame.value) {
+            reply = scan(request, isLocal: false, turn.context, &items)
+        }
+        turn.send(to: .link(link)) { ResponseFrame(id: frame.id, reply: reply, value: items.bytes).append(to: &$0) }
     }
 
     private mutating func refreshDeadline() { nextDeadline = fetches.lazy.map(\.retryAt).min() ?? .distantFuture }
@@ -121,8 +123,8 @@ struct ListingCoordinator<Tag>: ~Copyable {
         (fetches[index].id, fetches[index].slices) = (lastID, request.slices)
         var buffer = ByteBuffer()
         if primary == routes.own {
-            let head = scan(request, isLocal: query.isLocal, turn.context, &buffer)
-            take(head, items: buffer.bytes, index, now, finish)
+            let reply = scan(request, isLocal: query.isLocal, turn.context, &buffer)
+            take(reply, items: buffer.bytes, index, now, finish)
         } else if primary != .none, routes.isConnected(to: primary) {
             request.append(to: &buffer)
             let (id, noKey) = (lastID, UnsafeRawBufferPointer(start: nil, count: 0))
@@ -137,20 +139,20 @@ struct ListingCoordinator<Tag>: ~Copyable {
     }
 
     private mutating func take(
-        _ head: ReplyHead,
+        _ reply: PeerReply,
         items: UnsafeRawBufferPointer,
         _ index: Int,
         _ now: Instant,
         _ finish: Finish
     ) {
-        if let denial = Denial(head) { return finish(fetches.remove(at: index).tag, .failure(.denied(denial))) }
-        guard head.status == .done else {
-            fetches[index].retryAt = now.advanced(byMilliseconds: Self.retryMilliseconds)
-            return
+        switch reply {
+        case .listed(let finishedSlices, let position):
+            var fetch = fetches.remove(at: index)
+            fetch.query.cursor.advance(over: fetch.slices, count: finishedSlices, position: position)
+            finish(fetch.tag, .success(ListingPart(items: items, cursor: fetch.query.cursor)))
+        case .denied(let denial): finish(fetches.remove(at: index).tag, .failure(.denied(denial)))
+        default: fetches[index].retryAt = now.advanced(byMilliseconds: Self.retryMilliseconds)
         }
-        var fetch = fetches.remove(at: index)
-        fetch.query.cursor.advance(over: fetch.slices, count: Int(head.flags), position: head.number)
-        finish(fetch.tag, .success(ListingPart(items: items, cursor: fetch.query.cursor)))
     }
 
     /// Lists this node's items, up to the first slice that it does not serve; a local listing skips such slices.
@@ -159,33 +161,31 @@ struct ListingCoordinator<Tag>: ~Copyable {
         isLocal: Bool,
         _ context: Context,
         _ items: inout ByteBuffer
-    ) -> ReplyHead {
-        var head = ReplyHead(.notPrimary, number: request.position)
+    ) -> PeerReply {
+        var reply = PeerReply.notListed(position: request.position)
         var (visits, isFull) = (0, false)
         for (index, slice) in request.slices.enumerated() {
+            let start = index == 0 ? request.position : 0
             let end = shards?.withShard(of: slice) { shard in
-                shard.list(slice, from: head.number, tenant: request.tenant, to: &items, context) { bytes in
+                shard.list(slice, from: start, tenant: request.tenant, to: &items, context) { bytes in
                     visits += 1
                     isFull = bytes >= request.bytesMax || visits >= Self.visitsMax
                     return !isFull
                 }
             }
             switch end ?? .notServed {
-            case .notServed: guard isLocal else { return head }
+            case .notServed: guard isLocal else { return reply }
             case .complete: break
-            case .stopped(let position):
-                (head.status, head.number) = (.done, position)
-                return head
+            case .stopped(let position): return .listed(finishedSlices: index, position: position)
             case .awaitsDisk(let position):
                 readAhead(request.slices[index...], from: position, tenant: request.tenant, context.now)
                 // A part without progress would be asked for again at once.
-                if visits > 0 || index > 0 { (head.status, head.number) = (.done, position) }
-                return head
+                return visits > 0 || index > 0 ? .listed(finishedSlices: index, position: position) : reply
             }
-            (head.status, head.number, head.flags) = (.done, 0, head.flags + 1)
+            reply = .listed(finishedSlices: index + 1, position: 0)
             if isFull { break }
         }
-        return head
+        return reply
     }
 
     private func readAhead(_ slices: ArraySlice<Int>, from position: UInt64, tenant: UInt32, _ now: Now) {

@@ -107,52 +107,61 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Responses
 
-    /// The reply to a request; nil if it has to be repeated. The value is valid until the next call.
+    /// The result of a request; nil if it has to be repeated. The value is valid until the next call.
     @inline(__always)
-    mutating func reply(
-        to request: Requests.Pending,
-        _ response: ResponseFrame,
+    mutating func result(
+        of request: Requests.Pending,
+        _ reply: PeerReply,
+        in response: ResponseFrame,
         _ counters: inout RoutingCounters,
         _ now: Now
     ) -> ReplyView? {
-        guard isOn, response.head.number != 0 || request.pointee.near.isKnown || response.head.status == .changed,
-            covers(request)
-        else {
+        guard isOn, request.pointee.near.isKnown || Self.reportsValidator(reply), covers(request) else {
             return ReplyView(response.head, value: response.value)
         }
-        return update(with: response, to: request, &counters, now)
+        return update(with: reply, in: response, to: request, &counters, now)
+    }
+
+    @inline(__always)
+    private static func reportsValidator(_ reply: PeerReply) -> Bool {
+        switch reply {
+        case .hit(_, let validator), .unchanged(_, let validator): validator != 0
+        case .changed: true
+        default: false
+        }
     }
 
     @inline(never)
     private mutating func update(
-        with response: ResponseFrame,
+        with reply: PeerReply,
+        in response: ResponseFrame,
         to request: Requests.Pending,
         _ counters: inout RoutingCounters,
         _ now: Now
     ) -> ReplyView? {
-        let (key, validator) = (key(of: request), response.head.number)
-        var reply = ReplyView(response.head, value: response.value)
-        switch response.head.status {
-        case .hit where validator > Validation.noEntry:
+        let key = key(of: request)
+        var result = ReplyView(response.head, value: response.value)
+        switch reply {
+        case .hit(_, let validator) where validator > Validation.noEntry:
             let leader = leaders[key.place(among: Self.leaderCount)]
             let isRepeated = request.pointee.near.hadEntry || (leader.hash == key.hash && leader.hasFollowers)
             if store == nil { store = NearStore(configuration) }
             store?.offer(response.value, key, validator: validator, isRepeated: isRepeated, now: now)
             counters.nearFetchedBytes &+= UInt64(response.value.count)
-            return reply
-        case .unchanged:
+            return result
+        case .unchanged(var item, let validator):
             if let entry = store?.entry(key, validator: validator, now: now) {
-                (reply.head.status, reply.value) = (.hit, entry.value)
-                if !rules.takesFactsFromNodes { reply.head.facts = entry.facts(now: now) }
+                if !rules.takesFactsFromNodes { item.facts = entry.facts(now: now) }
+                (result.head, result.value) = (PeerReply.hit(item, validator: validator).head, entry.value)
                 counters.nearHits &+= 1
                 counters.nearSavedBytes &+= UInt64(entry.value.count)
-                return reply
+                return result
             }
-            if !rules.repeatsReadsOfLostEntries { return ReplyView(ReplyHead(.miss)) }
-        case .changed: store?.noteChange(of: key, to: validator, now: now)
+            if !rules.repeatsReadsOfLostEntries { return ReplyView(reply: .miss()) }
+        case .changed(let validator): store?.noteChange(of: key, to: validator, now: now)
         default:
             if request.pointee.near.isKnown { store?.remove(key) }
-            return reply
+            return result
         }
         request.pointee.near.detourCount = min(request.pointee.near.detourCount + 1, Self.detoursMax)
         // Failover attempts copy the frame as it is.

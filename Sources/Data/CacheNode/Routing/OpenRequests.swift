@@ -161,7 +161,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         var (reads, writes) = (0, 0)
         waits.forEach(reason) { waiter in
             switch waiter {
-            case .request(let id): if table[id]?.pointee.isCarriedOutOnce == false { reads += 1 }
+            case .request(let id): if table[id]?.pointee.isNonIdempotent == false { reads += 1 }
             case .remote(_, _, let frame): if frame == nil { writes += 1 } else { reads += 1 }
             case .failover: break
             }

@@ -73,19 +73,18 @@ struct OutageWatch {
     }
 
     /// Takes the response to a probe or to any request.
-    mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ routes: borrowing RouteTable) {
+    mutating func receive(_ reply: PeerReply, id: UInt64, from peer: PeerNumber, _ routes: borrowing RouteTable) {
         guard let index = suspects.firstIndex(where: { $0.peer == peer }) else { return }
         let isServed =
-            switch response.head.status {
-            case .notPrimary: response.head.isLater
-            case .unknown, .overtaken, .deferred, .changed: false
+            switch reply {
+            case .notPrimary, .unknown, .resend, .clockReading, .deferred, .changed: false
             // A gateway's key may not allow the probe. The response then shows only that the node is alive.
             case .denied: !routes.topology.lacksQuorum
             default: true
             }
         if isServed {
             suspects.remove(at: index)
-        } else if response.id == Self.probeID {
+        } else if id == Self.probeID {
             suspects[index].probeAt = suspects[index].answeredProbeAt
         }
     }

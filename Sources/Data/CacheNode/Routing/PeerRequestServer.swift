@@ -17,7 +17,7 @@ struct PeerRequestServer {
         case served(ServedRequest)
         /// It was not executed, so its sender will repeat it or give up.
         case refused
-        /// Nothing was sent: the lookup is pending.
+        /// Nothing was sent, because the item is on disk.
         case awaitsItem
     }
 
@@ -41,13 +41,13 @@ struct PeerRequestServer {
     func admit(_ frame: inout RequestFrame, _ access: GatewayAccess, link: UInt32, _ turn: inout Turn) -> Bool {
         let hasAccess = access.admit(&frame)
         if hasAccess, frame.verb == .flush ? allowsFlush : frame.verb != .list || allowsListings { return true }
-        send((hasAccess ? Denial.setting : .key).head, as: frame.id, link, &turn)
+        send(.denied(hasAccess ? .setting : .key), as: frame.id, link, &turn)
         return false
     }
 
     @inline(never)
-    private func send(_ head: ReplyHead, as id: UInt64, _ link: UInt32, _ turn: inout Turn) {
-        turn.send(to: .link(link)) { ResponseFrame(id: id, head).append(to: &$0) }
+    private func send(_ reply: PeerReply, as id: UInt64, _ link: UInt32, _ turn: inout Turn) {
+        turn.send(to: .link(link)) { ResponseFrame(id: id, reply: reply).append(to: &$0) }
     }
 
     /// Serves a request about one key. Returns false, without a response, if its item has to be read from the disk first.
@@ -71,13 +71,13 @@ struct PeerRequestServer {
     /// Responds to a request that does not wait for its item.
     func respond(
         to frame: RequestFrame,
-        _ head: ReplyHead,
+        _ reply: PeerReply,
         _ caller: RemoteCaller,
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) {
-        send(head, as: frame.id, caller.link, &turn)
-        if head.status == .miss { count(ServedRequest(frame, foundBytes: nil), frame, caller, &counters) }
+        send(reply, as: frame.id, caller.link, &turn)
+        if case .miss = reply { count(ServedRequest(frame, foundBytes: nil), frame, caller, &counters) }
     }
 
     @inline(__always)
@@ -97,8 +97,11 @@ struct PeerRequestServer {
         if sampler.pointee.isDue() { sampler.pointee.note(frame.key, served.outcome, valueBytes: served.valueBytes) }
     }
 
-    /// Has the coordinator send a write again at once.
-    func returnWrite(_ id: UInt64, to caller: RemoteCaller, _ turn: inout Turn) { sendTime(as: id, caller.link, &turn) }
+    /// Asks the coordinator to resend the write now.
+    @inline(never)
+    func askToResend(_ id: UInt64, link: UInt32, _ turn: inout Turn) {
+        send(.resend(steadyMilliseconds: turn.context.steadyMilliseconds), as: id, link, &turn)
+    }
 
     @inline(__always)
     private func execute(
@@ -134,7 +137,7 @@ struct PeerRequestServer {
                     return respond(to: frame, with: .hit(item), shard, link, &turn)
                 }
                 turn.send(to: .link(link)) { buffer in
-                    let head = ReplyHead(.hit, unique: item.unique, flags: item.flags)
+                    let head = PeerReply.hit(ItemAttributes(item)).head
                     if let value = item.value.whole {
                         ResponseFrame(id: frame.id, head, value: value).append(to: &buffer)
                     } else {
@@ -145,15 +148,15 @@ struct PeerRequestServer {
             case .miss:
                 let origin = Origin(worker: worker, link: link, id: frame.id)
                 let head = shard.pointee.cacheAsideMiss(frame, hash: hash, origin: origin, turn.context)
-                return respond(to: frame, withMiss: head ?? ReplyHead(.miss), link, &turn)
+                return respond(to: frame, withMiss: head ?? PeerReply.miss().head, link, &turn)
             case .pending: return .awaitsItem
             case .elsewhere: break
             }
         }
-        if !frame.value.isEmpty, frame.isPlainRead, !shard.pointee.serves(slice) {
+        if frame.isFailoverRead, !shard.pointee.serves(slice) {
             return readInFailover(frame, hash: hash, shard, link, routes, &turn)
         }
-        if frame.abandonableAt & RequestFrame.asksTimeBit != 0 { sendTime(as: 0, link, &turn) }
+        if frame.abandonableAt & RequestFrame.asksTimeBit != 0 { sendClockReading(link, &turn) }
         let later = frame.isRead ? 0 : shard.pointee.laterEpoch(than: frame.epoch, slice: slice)
         if later > 0 {
             counters.outdated += 1
@@ -164,10 +167,10 @@ struct PeerRequestServer {
         case nil: break
         case .overtaken:
             counters.overtaken += 1
-            sendTime(as: frame.id, link, &turn)
+            askToResend(frame.id, link: link, &turn)
             return .refused
         case .superseded:
-            send(ReplyHead(.superseded), as: frame.id, link, &turn)
+            send(.superseded, as: frame.id, link, &turn)
             return .refused
         }
         let execution = shard.pointee.execute(
@@ -183,7 +186,7 @@ struct PeerRequestServer {
         case .later: send(.later, as: frame.id, link, &turn)
         case .pending:
             let bytes =
-                frame.isCarriedOutOnce ? nil : shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now)
+                frame.isNonIdempotent ? nil : shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now)
             return .served(ServedRequest(frame, foundBytes: bytes))
         case .awaitsItem: return .awaitsItem
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
@@ -217,10 +220,14 @@ struct PeerRequestServer {
         return head.status == .refilling ? .refused : .served(ServedRequest(frame, foundBytes: nil))
     }
 
-    /// Sends this node's steady time. With the id of a write, that also returns the write.
     @inline(never)
-    private func sendTime(as id: UInt64, _ link: UInt32, _ turn: inout Turn) {
-        send(ReplyHead(.overtaken, number: turn.context.steadyMilliseconds), as: id, link, &turn)
+    private func sendClockReading(_ link: UInt32, _ turn: inout Turn) {
+        send(
+            .clockReading(steadyMilliseconds: turn.context.steadyMilliseconds),
+            as: ResponseFrame.noticeID,
+            link,
+            &turn
+        )
     }
 
     /// Serves a read that comes because the primary is silent.
@@ -233,25 +240,21 @@ struct PeerRequestServer {
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) -> Service {
-        var reader = ByteReader(frame.value)
         var answer = FailoverAnswer.unavailable
-        if let check = try? ReplicaCheck(&reader) {
+        if let check = frame.replicaCheck {
             answer = shard.pointee.readInFailover(frame, hash: hash, check, &turn)
         }
-        var head = ReplyHead(.notPrimary)
-        var value = ByteBuffer()
         switch answer {
         case .done(let outcome): return respond(to: frame, with: outcome, shard, link, &turn)
         case .ask(let next, let check):
             let nodeGeneration = next.flatMap { routes.topology.peer($0)?.nodeGeneration }
             guard next == nil || nodeGeneration != nil else { break }
-            head = ReplyHead(.unverified)
-            check.append(to: &value)
-            if let nodeGeneration { value.append(nodeGeneration) }
+            turn.send(to: .link(link)) { ResponseFrame.appendReferral(id: frame.id, check, next: nodeGeneration, &$0) }
+            return .refused
         case .awaitsItem: return .awaitsItem
         case .unavailable: break
         }
-        turn.send(to: .link(link)) { ResponseFrame(id: frame.id, head, value: value.bytes).append(to: &$0) }
+        send(.notPrimary(epoch: 0), as: frame.id, link, &turn)
         return .refused
     }
 
@@ -279,7 +282,7 @@ struct PeerRequestServer {
             let validator = shard.pointee.peekValidator(hash: hash, key: frame.key, bytesMin: bytesMin, now: turn.now),
             validator != known.validator
         else { return false }
-        send(ReplyHead(.changed, number: validator), as: frame.id, link, &turn)
+        send(.changed(validator: validator), as: frame.id, link, &turn)
         return true
     }
 
@@ -314,7 +317,7 @@ struct PeerRequestServer {
             let bytes = shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now),
             bytes > frame.allowanceBytes, isCongested || bytes > buffers.smallBytes
         else { return false }
-        send(ReplyHead(.deferred, number: UInt64(bytes)), as: frame.id, link, &turn)
+        send(.deferred(valueBytes: bytes), as: frame.id, link, &turn)
         return true
     }
 
@@ -353,11 +356,7 @@ struct PeerRequestServer {
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) {
-        var name = ByteBuffer(capacity: 32)
-        if peer != .none, let peer = routes.topology.peer(peer) { name.append(peer.nodeGeneration) }
-        turn.send(to: .link(link)) {
-            let head = ReplyHead(.notPrimary, number: UInt64(epoch))
-            ResponseFrame(id: id, head, value: name.bytes).append(to: &$0)
-        }
+        let primary = peer == .none ? nil : routes.topology.peer(peer)?.nodeGeneration
+        turn.send(to: .link(link)) { ResponseFrame.appendRedirect(id: id, to: primary, epoch: epoch, &$0) }
     }
 }

@@ -17,11 +17,19 @@ enum RequestState {
 
 /// A client's request that left the call stack.
 struct PendingRequest<Tag> {
+    /// A response is overdue after this long.
+    private static var overdueMilliseconds: UInt64 { 100 }
+    /// A replica that has not responded in the primary's place after this long is not expected to.
+    private static var replicaResponseMilliseconds: UInt64 { 250 }
+    /// A frame is sent again at no more than this rate, so that repeats of large values do not fill the link.
+    private static var resendBytesPerMillisecond: Int { 32 * 1024 }
+    private static var resendPauseMillisecondsMax: Int { 50 }
+
     /// The delegate's own data. It is nil only if the request is detached, and the delegate gets no such request.
     var tag: Tag!
     let slice: Int
     /// See `RequestFrame`.
-    let isCarriedOutOnce: Bool
+    let isNonIdempotent: Bool
     let isRemembered: Bool
     let isRead: Bool
     let isPlainRead: Bool
@@ -38,7 +46,7 @@ struct PendingRequest<Tag> {
     let isKept: Bool
     /// This node's steady time when the request got its request id, before any node could execute it.
     private var signedAt: UInt64 = 0
-    /// How often a primary has responded `overtaken`.
+    /// How often a primary has responded `resend`.
     private var refusalCount: UInt8 = 0
     /// It has waited before it reached the router, so `since` understates its age.
     private var hasWaited = false
@@ -75,7 +83,7 @@ struct PendingRequest<Tag> {
     init(_ tag: Tag?, slice: Int, frame: RequestFrame, since: Instant, deadline: Instant) {
         self.tag = tag
         self.slice = slice
-        isCarriedOutOnce = frame.isCarriedOutOnce
+        isNonIdempotent = frame.isNonIdempotent
         isRemembered = frame.isRemembered
         isRead = frame.isRead
         isPlainRead = frame.isPlainRead
@@ -107,7 +115,7 @@ struct PendingRequest<Tag> {
     /// Whether `frame` is not what the primary is to get, because it lacks a time or the substitute.
     @inline(__always)
     var needsCurrentFrame: Bool {
-        if case .execute = substitute { isKept || (mayBeDone && isCarriedOutOnce) } else { true }
+        if case .execute = substitute { isKept || (mayBeDone && isNonIdempotent) } else { true }
     }
 
     /// The request as it is to be executed now. A substitute keeps the request id, so a primary that has executed the write
@@ -149,16 +157,19 @@ struct PendingRequest<Tag> {
 
     /// Whether the response is so late that the request is rerouted if the slice has a new primary.
     func isOverdue(_ now: Instant) -> Bool {
-        now.milliseconds(since: sentAt) >= 100
+        now.milliseconds(since: sentAt) >= Self.overdueMilliseconds
     }
 
     /// Whether a response that a replica may have had to send is so late that the request is retried at the primary.
     func isUnanswered(_ now: Instant) -> Bool {
-        isAnswerable && now.milliseconds(since: sentAt) >= 250
+        isAnswerable && now.milliseconds(since: sentAt) >= Self.replicaResponseMilliseconds
     }
 
-    /// When it may be sent again. A large frame waits a millisecond for each 32 KiB, up to 50.
-    var resendAt: Instant { sentAt.advanced(byMilliseconds: UInt64(min(50, bytes.count >> 15))) }
+    /// When it may be sent again. The pause grows with the size of the frame.
+    var resendAt: Instant {
+        let pause = min(Self.resendPauseMillisecondsMax, bytes.count / Self.resendBytesPerMillisecond)
+        return sentAt.advanced(byMilliseconds: UInt64(pause))
+    }
 
     /// Whether it has been sent nowhere since its last attempt ended.
     var isUnsent: Bool {

@@ -2,12 +2,15 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// A reply that borrows its bytes.
+/// The result of a request, as its client is to get it. It borrows the bytes of the value.
 struct ReplyView {
     var head: ReplyHead
     var value: ItemValue
 
     var status: ReplyStatus { head.status }
+
+    @inline(__always)
+    var decoded: PeerReply { PeerReply(head) }
 
     /// Whether it is an error that is not the client's fault.
     var isFailure: Bool { status == .unknown || status == .busy || status == .outOfMemory || status == .denied }
@@ -17,13 +20,11 @@ struct ReplyView {
         self.value = ItemValue(value)
     }
 
+    @inline(__always)
+    init(reply: PeerReply) { self.init(reply.head) }
+
     init(_ outcome: Outcome) {
         head = outcome.head
         value = outcome.value
     }
-}
-
-extension ResponseFrame {
-    /// Whether the number of a `deferred` response can be the length of a value.
-    var isValueSize: Bool { (1...UInt64(Frame.bodyBytesMax)).contains(head.number) }
 }

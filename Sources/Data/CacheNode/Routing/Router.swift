@@ -341,7 +341,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             case .request(let id): coordinator.resume(id, after: wait, isDiskLate: isDiskLate, &delegate, &turn)
             case .failover(let attempt):
                 if !isDiskLate { coordinator.resumeFailover(attempt, after: wait.reason, &delegate, &turn) }
-            case .remote(let caller, let id, nil): server.returnWrite(id, to: caller, &turn)
+            case .remote(let caller, let id, nil): server.askToResend(id, link: caller.link, &turn)
             case .remote(let caller, _, let bytes?):
                 bytes.withUnsafeBytes {
                     let frame = RequestFrame(ownFrame: $0)
@@ -389,7 +389,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let isTimeout = hasClientLeft && waited >= AbandonedWrite.overdueMilliseconds
         coordinator.requests.endWait(of: request)
         request.pointee.endRefillWait(isTimeout: isTimeout, turn.now.instant)
-        let miss = ReplyView(ReplyHead(.miss, bound: request.pointee.bound))
+        let miss = ReplyView(reply: .miss(MissBound(request.pointee.bound)))
         let primary = coordinator.routes.primary(of: request.pointee.slice)
         coordinator.follow(isTimeout ? .attempt(at: primary) : .reply(miss), id, request, &delegate, &turn)
     }
@@ -582,32 +582,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         isDiskLate: Bool,
         _ turn: inout Turn
     ) {
-        let (buffers, rules) = (configuration.buffers, configuration.rules)
-        let valueBytes = frame.returnsValue ? shards?.valueBytes(hash, frame.key, turn.now) ?? 0 : 0
-        // The coordinator has reserved memory for the allowance.
-        let unreserved = valueBytes > frame.allowanceBytes ? valueBytes : 0
-        var head = ReplyHead.later
-        if isDiskLate || coordinator.records.isStalled(for: hash, turn.now.instant) {
-            if frame.isRead { coordinator.requests.statistics.lookupTimeouts += 1 }
-            if frame.isRead, coordinator.routes.role(in: Slice.index(of: hash)) == .primary {
-                coordinator.requests.statistics.falseMisses.diskTimeout += 1
-                head = ReplyHead(.miss)
-            }
-        } else if unreserved > buffers.smallBytes, frame.allowanceBytes > 0 {
-            head = ReplyHead(.deferred, number: UInt64(valueBytes))
-        } else if coordinator.requests.waits.remote.bytes >= buffers.pendingLookupBytes {
-            coordinator.requests.statistics.lookupOverflows += 1
-            if frame.isRead, !rules.limitsDelayReads { head = ReplyHead(.miss) }
-        } else {
-            // Kept here, a write could run after its own retry and after later writes.
-            let kept = frame.isRead || !rules.returnsDiskWrites ? frame.encoded : nil
-            var wait = WaitTable.Wait(waiter: .remote(caller, id: frame.id, frame: kept), reason: .record(hash: hash))
-            wait.until = coordinator.readRecord(hash, turn.now)
-            wait.bytes = WaitTable.waiterBytes + (kept?.count ?? 0) + unreserved
-            coordinator.requests.waits.add(wait)
-            return
+        if let reply = coordinator.awaitRecord(frame, hash: hash, for: caller, isDiskLate: isDiskLate, turn.now) {
+            server.respond(to: frame, reply, caller, &coordinator.counters, &turn)
         }
-        server.respond(to: frame, head, caller, &coordinator.counters, &turn)
     }
 
     // MARK: - Time

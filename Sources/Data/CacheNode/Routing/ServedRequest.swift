@@ -9,7 +9,7 @@ struct ServedRequest {
     /// - Parameter foundBytes: the length of the value that a read has found; nil for a miss.
     @inline(__always)
     init(_ frame: RequestFrame, foundBytes: Int?) {
-        if frame.isCarriedOutOnce {
+        if frame.isNonIdempotent {
             (outcome, valueBytes) = (.write, frame.value.count)
         } else {
             (outcome, valueBytes) = (foundBytes == nil ? .miss : .hit, foundBytes ?? 0)

@@ -64,7 +64,7 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// A slice's flush has waited for the replicas.
     @inline(never)
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
-        flushes.complete(completion.origin.id, completion.reply.head.status, &turn) { delegate.finishFlush($0, $1) }
+        flushes.complete(completion.origin.id, PeerReply(completion.reply.head), &turn) { delegate.finishFlush($0, $1) }
     }
 
     @inline(never)

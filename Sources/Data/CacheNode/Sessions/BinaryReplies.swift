@@ -31,7 +31,7 @@ enum BinaryReplies {
             if let failure = failure(reply.status, of: format.command) {
                 BinaryResponse.error(style, failure, to: &buffer)
             } else if !format.quiet {
-                BinaryResponse.number(style, reply.head.number, unique: reply.head.unique, to: &buffer)
+                BinaryResponse.number(style, reply.head.counterValue, unique: reply.head.unique, to: &buffer)
             }
         case .touch:
             if let failure = failure(reply.status, of: format.command) {

@@ -41,7 +41,7 @@ enum MetaReplies {
             if code == .done, format.quiet { return }
             answer(code, reply, key, format, to: &buffer)
         case .increment, .decrement:
-            guard reply.status == .number else {
+            guard case .counter(let value, _, _) = reply.decoded else {
                 answer(code(reply.status), reply, key, format, to: &buffer)
                 return
             }
@@ -50,10 +50,10 @@ enum MetaReplies {
                 answer(.done, reply, key, format, to: &buffer)
                 return
             }
-            MetaResponse.valueCode(length: digitCount(reply.head.number), to: &buffer)
+            MetaResponse.valueCode(length: digitCount(value), to: &buffer)
             flags(reply, key, format, to: &buffer)
             MetaResponse.lineEnd(to: &buffer)
-            ResponseWriter.number(reply.head.number, to: &buffer)
+            ResponseWriter.number(value, to: &buffer)
         case .noop:
             MetaResponse.code(.noop, to: &buffer)
             MetaResponse.lineEnd(to: &buffer)
@@ -149,8 +149,9 @@ enum MetaReplies {
                 }
             case .size:
                 guard format.command.isStore else { break }
-                let isStored = reply.status == .stored
-                MetaResponse.size(isStored ? Int(reply.head.number) : Int(format.sentBytes), to: &buffer)
+                let size =
+                    if case .stored(_, let valueBytes) = reply.decoded { valueBytes } else { Int(format.sentBytes) }
+                MetaResponse.size(size, to: &buffer)
             case .secondsLeftBefore:
                 if let facts = reply.head.facts { MetaResponse.secondsLeft(facts.secondsLeftBefore, to: &buffer) }
             case .secondsLeft:

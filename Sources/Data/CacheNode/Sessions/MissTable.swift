@@ -185,7 +185,7 @@ struct MissTable: ~Copyable {
     // MARK: - Misses
 
     /// - Parameters:
-    ///   - slack: see `ReplyHead.boundSlack`.
+    ///   - slack: see `MissBound.slack`.
     ///   - arrivalBound: the bound that the read had before it waited, or 0. It is kept like a closed miss.
     mutating func open(
         _ group: UInt64,

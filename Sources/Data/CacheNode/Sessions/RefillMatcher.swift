@@ -221,7 +221,7 @@ struct RefillMatcher: ~Copyable {
             )
             end(refill, head.status, storage, preparedAt)
         } else if head.status != .hit, opensMiss(entry.pointee.details.format, frame.key, storage) {
-            open(entry.pointee.hash, head, storage, preparedAt)
+            open(entry.pointee.hash, head.missBound, storage, preparedAt)
         }
     }
 
@@ -254,7 +254,7 @@ struct RefillMatcher: ~Copyable {
             head.status != .hit || abandonment.hasClientGivenUp(on: request, session, now)
         {
             let arrivalBound = rules.waitersKeepBounds ? request.pointee.arrivalBound : 0
-            open(KeyHash.hash(request.pointee.key), head, arrivalBound: arrivalBound, storage, now)
+            open(KeyHash.hash(request.pointee.key), head.missBound, arrivalBound: arrivalBound, storage, now)
             if session.isGone { endRefills(of: storage) }
         }
     }
@@ -288,7 +288,7 @@ struct RefillMatcher: ~Copyable {
 
     private mutating func open(
         _ hash: UInt64,
-        _ head: ReplyHead,
+        _ bound: MissBound,
         arrivalBound: UInt64 = 0,
         _ storage: Storage,
         _ now: Instant
@@ -296,20 +296,20 @@ struct RefillMatcher: ~Copyable {
         let (group, connection) = identify(hash, storage)
         let tenant = storage.pointee.state.tenant
         storage.pointee.refills.stripes |= UInt16(1) << OpenMisses.stripe(of: group)
-        storage.pointee.refills.doubleChecks.noteMiss(hash, bound: head.bound)
+        storage.pointee.refills.doubleChecks.noteMiss(hash, bound: bound.value)
         misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
             $0.open(
                 group,
                 connection: connection,
                 tenant: tenant,
-                bound: head.bound,
-                slack: head.boundSlack,
+                bound: bound.value,
+                slack: bound.slack,
                 arrivalBound: arrivalBound
             )
         }
-        guard head.isRefillAwaited else { return }
+        guard bound.isRefillAwaited else { return }
         if storage.pointee.refills.awaited.count == Self.awaitedMax { storage.pointee.refills.awaited.removeFirst() }
-        let refill = AwaitedRefill(hash: hash, bound: head.bound, tenant: tenant)
+        let refill = AwaitedRefill(hash: hash, bound: bound.value, tenant: tenant)
         storage.pointee.refills.awaited.append(refill)
     }
 

@@ -61,7 +61,7 @@ struct ReplyFormat {
                 return
             }
             // In a multi-get an error line would be taken for another key's answer. See `FalseMisses`.
-            reply = ReplyView(ReplyHead(.miss))
+            reply = ReplyView(reply: .miss())
         }
         let key = StoredKey.shown(stored)
         switch style.language {
@@ -73,7 +73,7 @@ struct ReplyFormat {
 
     /// Appends the answer to a command without a key.
     func writeDone(to buffer: inout ByteBuffer) {
-        write(UnsafeRawBufferPointer(start: nil, count: 0), ReplyView(ReplyHead(.done)), timedOut: false, to: &buffer)
+        write(UnsafeRawBufferPointer(start: nil, count: 0), ReplyView(reply: .done), timedOut: false, to: &buffer)
     }
 
     /// Appends an error, which only `noreply` silences.

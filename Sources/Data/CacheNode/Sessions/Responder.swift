@@ -144,11 +144,11 @@ struct Responder: ~Copyable, RouterDelegate {
     @inline(__always)
     mutating func miss(_ entry: Submitted, _ head: ReplyHead?, of caller: Caller) {
         guard entry.pointee.details.format.style.language == .text else {
-            answer(ReplyView(head ?? ReplyHead(.miss)), entry, of: caller)
+            answer(ReplyView(head ?? PeerReply.miss().head), entry, of: caller)
             return
         }
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
-        if refills.isOn { refills.noteResult(head ?? ReplyHead(.miss), of: entry, storage) }
+        if refills.isOn { refills.noteResult(head ?? PeerReply.miss().head, of: entry, storage) }
         counts(in: storage).pointee.getMisses &+= 1
         if recorder.isOn { record(.miss, entry, of: caller) }
         if entry.pointee.details.format.isLast {
@@ -163,7 +163,7 @@ struct Responder: ~Copyable, RouterDelegate {
             return
         }
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
-        if entry.pointee.frame.cacheAside != .none { refills.noteResult(ReplyHead(.stored), of: entry, storage) }
+        if entry.pointee.frame.cacheAside != .none { refills.noteResult(outcome.head, of: entry, storage) }
         let counts = counts(in: storage)
         counts.pointee.sets &+= 1
         if recorder.isOn { record(outcome, entry, of: caller) }

@@ -333,7 +333,7 @@ struct SessionDispatcher: ~Copyable {
             // A read that also touches or creates the item needs both rights.
             let needed: Rights = frame.isRead ? .read : [.read, .write]
             if rights.isSuperset(of: needed) { return false }
-            responder.answer(ReplyView(ReplyHead(.miss)), entry, of: .passUnretained(session))
+            responder.answer(ReplyView(reply: .miss()), entry, of: .passUnretained(session))
             return true
         }
         // The reply to `incr` and `decr` shows the value.
@@ -344,7 +344,7 @@ struct SessionDispatcher: ~Copyable {
             if format.style.language == .binary {
                 BinaryResponse.error(format.style, .notStored, to: &buffer)
             } else {
-                format.write(frame.key, ReplyView(ReplyHead(.notStored)), timedOut: false, to: &buffer)
+                format.write(frame.key, ReplyView(reply: .notStored), timedOut: false, to: &buffer)
             }
         }
         return true

@@ -21,8 +21,8 @@ enum TextReplies {
             if format.isLast { ResponseWriter.status(.end, to: &buffer) }
         case .increment, .decrement:
             if format.quiet { return }
-            if reply.status == .number {
-                ResponseWriter.number(reply.head.number, to: &buffer)
+            if case .counter(let value, _, _) = reply.decoded {
+                ResponseWriter.number(value, to: &buffer)
             } else {
                 ResponseWriter.status(line(reply.status), to: &buffer)
             }

@@ -18,22 +18,21 @@ struct WatchEvent {
 
     /// Nil for a request that has no line.
     init?(_ reply: ReplyView, _ format: ReplyFormat, exptime: Int64, of session: ClientSession) {
-        let (command, status) = (format.command, reply.status)
+        let (command, status, decoded) = (format.command, reply.status, reply.decoded)
         if command.isStore {
             let outcome = format.refusal.map { $0 == .objectTooLarge ? ReplyStatus.tooLarge : .unknown } ?? status
             kind = .store(command, outcome, exptime: exptime)
-            // After an append, the number is the length of the whole value.
-            valueBytes = max(Int(format.sentBytes), outcome == .stored ? Int(clamping: reply.head.number) : 0)
+            let storedBytes = if outcome == .stored, case .stored(_, let bytes) = decoded { bytes } else { 0 }
+            valueBytes = max(Int(format.sentBytes), storedBytes)
         } else if format.refusal != nil {
             return nil
         } else if command == .delete {
             guard status == .deleted, format.options.isDisjoint(with: [.invalidates, .empties]) else { return nil }
             (kind, valueBytes) = (.deleted(isMeta: format.style.language == .meta), 0)
-        } else if status == .number {
-            let isCreated = reply.head.facts?.isCreated == true
-            kind =
-                isCreated ? .store(.add, .stored, exptime: Int64(reply.head.facts?.expiry ?? 0)) : .get(isFound: true)
-            valueBytes = String(reply.head.number).utf8.count
+        } else if case .counter(let value, _, let facts) = decoded {
+            let isCreated = facts?.isCreated == true
+            kind = isCreated ? .store(.add, .stored, exptime: Int64(facts?.expiry ?? 0)) : .get(isFound: true)
+            valueBytes = String(value).utf8.count
         } else {
             kind = .get(isFound: status == .hit || status == .touched || status == .nonNumeric)
             valueBytes = reply.head.facts.map { Int($0.valueBytes) } ?? reply.value.count
