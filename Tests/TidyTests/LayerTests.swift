@@ -16,19 +16,15 @@ import Testing
         "Tools": ["Base", "Store", "Cluster", "Protocols", "Data", "Control"],
     ]
 
-    private func entries(_ folder: String) throws -> [String] {
-        try FileManager.default.contentsOfDirectory(atPath: SourceTree.root.appending(path: folder).path())
-    }
-
     @Test func `every folder of Sources has a rule`() throws {
-        #expect(try entries("Sources").sorted() == Self.allowed.keys.sorted())
+        #expect(try SourceTree.entries("Sources").sorted() == Self.allowed.keys.sorted())
     }
 
     @Test(arguments: allowed.keys.sorted())
     func `a folder imports only the folders below it`(_ folder: String) throws {
         var folderOfTarget: [String: String] = [:]
         for each in Self.allowed.keys {
-            for target in try entries("Sources/\(each)") { folderOfTarget[target] = each }
+            for target in try SourceTree.entries("Sources/\(each)") { folderOfTarget[target] = each }
         }
         let allowed = try #require(Self.allowed[folder]).union([folder])
         var count = 0
@@ -67,7 +63,8 @@ import Testing
         }
     }
 
-    /// The data path is one module, because calls between modules are slow. So the compiler cannot check this.
+    /// The data path is one module, because calls between modules are slow. So the compiler cannot check this. A layer
+    /// includes its subfolders.
     @Test(arguments: [("Routing", "Sessions"), ("Replication", "Sessions"), ("Replication", "Routing")])
     func `a layer of the data path names no type of a layer above it`(_ lower: String, _ upper: String) throws {
         var types: Set<String> = []

@@ -1,9 +1,18 @@
 import Foundation
 import Testing
 
-/// A type owns its state: only a few of its stored properties can be set from other files.
+/// A type owns its state: it is small enough to be read, and only a few of its stored properties can be set from other files.
 @Suite struct OwnershipTests {
     private static let sharedMax = 10
+    /// The most lines that a type may have in its target; see `TypeSizes`.
+    private static let linesMax = 1200
+    /// The larger types may not grow. Give a topic a type of its own instead of raising a ceiling.
+    private static let ceilings = [
+        "ClusterControl.ControlPlane": 2900, "ClusterLog.ClusterLog": 1650, "Membership.Membership": 3150,
+        "CacheStore.Shard": 1800,
+    ]
+    /// A ceiling has to be lowered when its type is smaller by more than this.
+    private static let slackMax = 100
 
     private struct Declaration {
         /// Stored properties that other files can set.
@@ -84,5 +93,79 @@ import Testing
         #expect(all["Machine"]?.changesItself == true)
         #expect(all["Machine.Record"]?.shared == ["field"])
         #expect(all["Machine.Record"]?.changesItself == false)
+    }
+
+    /// The violations of the limits on lines, sorted by type.
+    private func complaints(sizes: [String: Int], ceilings: [String: Int]) -> [String] {
+        Set(sizes.keys).union(ceilings.keys).sorted().compactMap { name in
+            guard let size = sizes[name] else { return "\(name) has a ceiling, but is no type" }
+            let limit = ceilings[name] ?? Self.linesMax
+            if size > limit { return "\(name) has \(size) lines, and may have \(limit)" }
+            guard let ceiling = ceilings[name] else { return nil }
+            if size <= Self.linesMax { return "\(name) has \(size) lines; remove its ceiling" }
+            return ceiling - size > Self.slackMax ? "\(name) has \(size) lines; lower its ceiling" : nil
+        }
+    }
+
+    @Test func `no type of the program exceeds its limit of lines`() throws {
+        var sizes: [String: Int] = [:]
+        for folder in try SourceTree.entries("Sources") where folder != "Tools" {
+            for target in try SourceTree.entries("Sources/\(folder)") {
+                var types = TypeSizes()
+                for file in SourceTree.files("Sources/\(folder)/\(target)", endings: [".swift"]) {
+                    types.add(try String(contentsOf: file, encoding: .utf8))
+                }
+                for (name, count) in types.lines { sizes["\(target).\(name)"] = count }
+            }
+        }
+        #expect(complaints(sizes: sizes, ceilings: Self.ceilings) == [])
+    }
+
+    @Test func `a type above its limit and an outdated ceiling are reported`() {
+        let sizes = ["Fits": 1200, "Large": 1201, "Capped": 1900, "Grown": 2001, "Shrunk": 1899, "Small": 1200]
+        let ceilings = ["Capped": 2000, "Grown": 2000, "Shrunk": 2000, "Small": 1250, "Gone": 2000]
+        #expect(
+            complaints(sizes: sizes, ceilings: ceilings) == [
+                "Gone has a ceiling, but is no type", "Grown has 2001 lines, and may have 2000",
+                "Large has 1201 lines, and may have 1200", "Shrunk has 1899 lines; lower its ceiling",
+                "Small has 1200 lines; remove its ceiling",
+            ]
+        )
+    }
+
+    @Test func `a type's lines are summed over its extensions, without its nested types`() {
+        var sizes = TypeSizes()
+        sizes.add(
+            #"""
+            /// A comment before a type does not count.
+            package struct Machine<Tag>: ~Copyable {
+                // This struct has a comment and a blank line.
+
+                private enum Mode { case on, off }
+                struct Record {
+                    var field = 0
+                }
+                let help = """
+                    struct Quoted {
+                    """
+            }
+            func free() {
+            }
+            """#
+        )
+        sizes.add(
+            """
+            extension Machine: Sendable
+            where Tag: Sendable {
+                func step() {
+                }
+            }
+            extension Machine.Record: Hashable {}
+            @usableFromInline final class Other {
+                class func make() {}
+            }
+            """
+        )
+        #expect(sizes.lines == ["Machine": 12, "Machine.Mode": 1, "Machine.Record": 4, "Other": 3])
     }
 }

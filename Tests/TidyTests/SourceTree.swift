@@ -16,6 +16,11 @@ enum SourceTree {
         }.sorted { $0.path() < $1.path() }
     }
 
+    /// The names of the files and folders directly in a folder.
+    static func entries(_ folder: String) throws -> [String] {
+        try FileManager.default.contentsOfDirectory(atPath: root.appending(path: folder).path())
+    }
+
     static func name(_ file: URL) -> String {
         String(file.path().dropFirst(root.path().count))
     }

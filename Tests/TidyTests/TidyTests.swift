@@ -77,6 +77,14 @@ import Testing
         }
     }
 
+    @Test func `no folder of Sources has more than 30 files`() {
+        let folders = Dictionary(grouping: SourceTree.files("Sources")) { $0.deletingLastPathComponent() }
+        #expect(!folders.isEmpty)
+        for (folder, files) in folders where files.count > 30 {
+            Issue.record("\(SourceTree.name(folder)) has \(files.count) files; group them by topic")
+        }
+    }
+
     @Test func `nothing is left to be done in any file`() throws {
         // The marks are concatenated, so that this file does not match them.
         let marks = ["TO" + "DO", "FIX" + "ME", "XX" + "X"]
