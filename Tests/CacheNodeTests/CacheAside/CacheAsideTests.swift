@@ -276,7 +276,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.value() == "later")
     }
 
-    @Test func `that holds for a write that a gateway takes before it has the settings`() {
+    @Test func `a write that a gateway takes before it has the settings is checked against recent deletes`() {
         let rig = CacheAsideRig(.gateway, isRestarted: true, hasRoutes: false)
         _ = TestClient(rig.node).ask(delete)
         let reader = rig.client()

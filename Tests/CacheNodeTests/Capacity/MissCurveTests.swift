@@ -77,7 +77,9 @@ import Testing
     }
 
     @Test(arguments: [2000.0, 1e7])
-    func `it warms up until the largest miniature is full or stops growing, and forgets after an hour`(keys: Double) {
+    func `the curve warms up until the largest miniature is full or stops growing, and forgets after an hour`(
+        keys: Double
+    ) {
         var rig = Rig(itemBytes: Self.itemBytes)
         _ = rig.run(seconds: 2, keys: keys)
         #expect(rig.curve.prediction.isWarmingUp && rig.curve.prediction.reads > 0)

@@ -16,7 +16,7 @@ import Testing
         return clients.version(at: at(seconds))
     }
 
-    @Test func `every change raises it, also within a second and when the clock goes back`() {
+    @Test func `every change raises the discovery version, also within a second and when the clock goes back`() {
         var clients = Topology.Clients()
         let versions = zip(1...6 as ClosedRange<UInt32>, [5, 5, 5, 0, 18, 100] as [UInt32]).map {
             change(&clients, members: $0, at: $1) - Self.start

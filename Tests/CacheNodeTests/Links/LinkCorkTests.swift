@@ -21,11 +21,11 @@ import Testing
         #expect(decisions([2, 1, 0, 1]) == [.wait, .wait, .send, .send])
     }
 
-    @Test func `one that is never idle sends when the oldest frame has waited for long enough`() {
+    @Test func `a worker that is never idle sends when the oldest frame has waited long enough`() {
         #expect(decisions([9, 9, 9, 9, 9]) == [.wait, .wait, .wait, .limit, .wait])
     }
 
-    @Test func `nothing waits where there is nothing, or much`() {
+    @Test func `an empty or a large output is not corked`() {
         #expect(decisions([9], bytes: 0) == [.send])
         #expect(decisions([9], bytes: LinkCork.bytesMax - 1) == [.wait])
         #expect(decisions([9], bytes: LinkCork.bytesMax) == [.limit])

@@ -109,11 +109,11 @@ import Testing
         #expect(rules.link(to: PeerNumber(2)) == nil, "nobody has answered")
     }
 
-    @Test func `a connection works when who was called says who it is`() {
+    @Test func `a connection works once the called node has identified itself`() {
         #expect(connected(2).link(to: PeerNumber(2)) == 20)
     }
 
-    @Test func `another generation, another node and another cluster are not who was called`() {
+    @Test func `a hello from another generation, node or cluster than the called one is refused`() {
         for stranger in [hello(2, generation: 2), hello(3), hello(2, cluster: "d")] {
             var rules = calling([2])
             _ = rules.reached(20, own: hello(1))
@@ -123,14 +123,14 @@ import Testing
         }
     }
 
-    @Test func `nobody says who it is twice, or before it was reached`() {
+    @Test func `a second hello, or one before the connection is established, is refused`() {
         for var rules in [calling([2]), connected(2)] {
             let works = rules.greeted(20, by: hello(2)) != nil
             #expect(!works)
         }
     }
 
-    @Test func `an attempt that reaches nobody is given up, and another follows`() {
+    @Test func `a connection attempt times out, and another follows`() {
         var rules = calling([2])
         #expect(rules.overdue(at(LinkRules.attemptMilliseconds - 1)).isEmpty)
         let end = at(LinkRules.attemptMilliseconds)
@@ -143,20 +143,20 @@ import Testing
         #expect(rules.due(again).map(\.number.value) == [2])
     }
 
-    @Test func `who was reached in time may take longer to say who it is`() {
+    @Test func `a node that accepts the connection in time gets longer for its hello`() {
         var rules = calling([2])
         _ = rules.reached(20, own: hello(1))
         #expect(rules.overdue(at(60_000)).isEmpty)
     }
 
-    @Test func `the end of a connection of one's own takes away the way to the member`() {
+    @Test func `closing an outgoing connection removes the route to the member`() {
         var rules = connected(2)
         #expect(rules.ended(20, now: at(5)) == [.connection(to: PeerNumber(2), isUp: false)])
         #expect(rules.link(to: PeerNumber(2)) == nil)
         #expect(rules.ended(20, now: at(6)) == [], "it ends once")
     }
 
-    @Test func `the end of a member's connection takes away what it had to say`() {
+    @Test func `closing a member's incoming connection reports an interruption and keeps the route`() {
         var rules = connected(2)
         #expect(accept(&rules, from: 2, caller: 0, as: 7) == [])
         #expect(rules.ended(7, now: at(5)) == [.interruption(from: PeerNumber(2))])
@@ -198,7 +198,7 @@ import Testing
         #expect(rules.due(at(20 + LinkRules.retryMilliseconds)).map(\.number) == [PeerNumber(2)])
     }
 
-    @Test func `what was answered under a lease leaves only while that lasts`() {
+    @Test func `a response made under a lease is sent only while the lease lasts`() {
         func areOutdated(began: UInt64, now: UInt64, leaseUntil: UInt64, permittedUntil: UInt64 = 10_000) -> Bool {
             LinkRules.areAnswersOutdated(
                 turnBegan: at(began),

@@ -14,7 +14,7 @@ import Testing
         #expect(histogram.nanoseconds == 7 * 50_000 + 2 * 50_001 + 9_000_000_000)
     }
 
-    @Test func `what is answered at once takes what its turn takes, and the rest what it takes`() {
+    @Test func `an immediate reply has the latency of its iteration, and a pending one its own`() {
         var latencies = Latencies()
         for _ in 0..<3 { latencies.take(isRead: true) }
         latencies.take(isRead: false)

@@ -45,7 +45,7 @@ import Testing
         )
     }
 
-    @Test func `every other primary is asked once for all that it has`() throws {
+    @Test func `each other primary gets one request for all of its slices`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("flush_all\r\nset near 0 0 1\r\nx\r\n")
@@ -61,7 +61,7 @@ import Testing
         #expect(client.take() == "OK\r\nSTORED\r\n")
     }
 
-    @Test func `what was not flushed is asked for again, of whoever serves it then`() throws {
+    @Test func `a slice that was not flushed is retried at its current primary`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("flush_all\r\n")
@@ -78,7 +78,7 @@ import Testing
         #expect(client.take() == "OK\r\n")
     }
 
-    @Test func `a node that is lost is asked again when it is back, and in time there is an error`() throws {
+    @Test func `a flush is retried when a lost node returns, and fails at its deadline`() throws {
         for returns in [true, false] {
             let worker = worker()
             let client = TestClient(worker)
@@ -126,7 +126,7 @@ import Testing
         #expect(client.take() == "MN\r\n")
     }
 
-    @Test func `a node flushes what it serves in the epoch that it was asked in, and says so`() throws {
+    @Test func `a node flushes and reports the slices that it serves in the requested epoch`() throws {
         let worker = worker()
         let client = TestClient(worker)
         _ = client.ask("set near 0 0 1\r\nx\r\n")
@@ -151,7 +151,7 @@ import Testing
         #expect(client.ask("get near\r\n") == "END\r\n")
     }
 
-    @Test func `a flush that comes later takes with it what a faster clock had stamped`() throws {
+    @Test func `a later flush also removes items with versions from a faster clock`() throws {
         let cluster = TestCluster(1)
         cluster.start([0])
         cluster.now.unixMilliseconds += 5000

@@ -80,7 +80,7 @@ import Testing
         #expect(client.take().hasPrefix("SERVER_ERROR"))
     }
 
-    @Test func `what was asked for at once leaves at once`() throws {
+    @Test func `the replies to a pipeline are sent together`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("version\r\nget far far\r\n")
@@ -97,7 +97,7 @@ import Testing
     @Test(arguments: [
         (ClientSession.corkMilliseconds, 1, false), (0, ClientSession.corkBytesMax, false), (0, 1, true),
     ])
-    func `answers wait no more when it is late, they are many, or the client says more`(
+    func `held replies are sent after a time limit, when there are many, or when more input comes`(
         milliseconds: UInt64,
         bytes: Int,
         hasInput: Bool
@@ -111,7 +111,7 @@ import Testing
         #expect(client.session.cork(now: worker.now.instant, hasInput: hasInput) == nil)
     }
 
-    @Test func `answers of a random order come in the order of the requests`() throws {
+    @Test func `responses in random order are returned in the order of the requests`() throws {
         for seed in 1...50 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
             let worker = worker()
@@ -140,7 +140,7 @@ import Testing
     }
 
     /// Starts near the limit of reuses of each request number, as after hours under load.
-    @Test func `requests are answered however many there were`() throws {
+    @Test func `forwarded requests are answered when their ids wrap around`() throws {
         let worker = worker(firstUse: RequestTable<Int>.usesMax - 2)
         let client = TestClient(worker)
         for _ in 0..<5 {
@@ -161,7 +161,7 @@ import Testing
         #expect(client.session.isIdle)
     }
 
-    @Test func `what follows a write on the same slice waits for it`() throws {
+    @Test func `a request waits for an earlier write to its slice`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\nx\r\nget near\r\nget far\r\n")
@@ -225,7 +225,7 @@ import Testing
         #expect(client.ask("get far\r\n") == "VALUE far 0 1\r\nx\r\nEND\r\n")
     }
 
-    @Test func `who is not the primary names it, and is believed once`() throws {
+    @Test func `a coordinator follows only the first redirect at once`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("get far\r\n")
@@ -244,7 +244,7 @@ import Testing
         #expect(client.take() == "VALUE far 0 1\r\nx\r\nEND\r\n")
     }
 
-    @Test func `answers to earlier tries and from strangers find nothing`() throws {
+    @Test func `responses to earlier attempts and from other nodes are ignored`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("get far\r\n")
@@ -267,7 +267,7 @@ import Testing
         "append far 0 0 1\r\nx\r\n", "prepend far 0 0 1\r\nx\r\n", "cas far 0 0 1 5\r\nx\r\n",
         "set far 0 0 1\r\nx\r\n", "delete far\r\n", "touch far 5\r\n",
     ])
-    func `a write is asked for again after a lost link so that the primary knows it`(_ command: String) throws {
+    func `after a lost link, a write is resent as a recognizable retry`(_ command: String) throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send(command)
@@ -288,7 +288,7 @@ import Testing
     }
 
     @Test(arguments: ["mg far v N60\r\n", "mg far v R30\r\n", "mg far v\r\n"])
-    func `who may have won asks again so that the primary knows it`(_ command: String) throws {
+    func `a meta get that may have won is resent as a recognizable retry`(_ command: String) throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send(command)
@@ -307,7 +307,7 @@ import Testing
         ("touch far 5\r\n", .touched, "TOUCHED\r\n"), ("get far\r\n", .miss, "END\r\n"),
         ("gat 5 far\r\n", .miss, "END\r\n"),
     ])
-    func `an answer to the first try is no answer after a lost link`(
+    func `after a lost link, a response to the first attempt is ignored`(
         _ command: String,
         _ status: ReplyStatus,
         _ answer: String
@@ -329,7 +329,7 @@ import Testing
         #expect(worker.plane.counters.ambiguous == 0)
     }
 
-    @Test func `where a primary lost the slice before it answered the next one is asked`() throws {
+    @Test func `a request is retried at the next primary if the first lost the slice before replying`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("incr far 1\r\n")
@@ -341,7 +341,7 @@ import Testing
         #expect(client.take() == "8\r\n")
     }
 
-    @Test func `a node that left in order says of a count that it has not carried it out`() throws {
+    @Test func `a node that has left gracefully redirects an increment that it has not executed`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("incr far 1\r\n")
@@ -355,7 +355,7 @@ import Testing
         #expect(client.take() == "8\r\n")
     }
 
-    @Test func `a node that sleeps is believed to hold nothing when the topology says so`() throws {
+    @Test func `requests to a paused node are rerouted when the topology names another primary`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("get far\r\n")
@@ -390,7 +390,7 @@ import Testing
         #expect(worker.plane.requestCount == 0)
     }
 
-    @Test func `too many requests under way stop the reading, and the end of one resumes it`() throws {
+    @Test func `a session stops reading at the limit of pending requests, and resumes when one ends`() throws {
         var configuration = DataPlaneConfiguration()
         configuration.requestsMax = 2
         let worker = TestWorker(others: [slice: away], configuration: configuration)
@@ -443,7 +443,7 @@ import Testing
         #expect(worker.plane.counters.served == 2)
     }
 
-    @Test func `who is not the primary says who is`() throws {
+    @Test func `a node that is not the primary names the primary`() throws {
         let worker = worker(third)
         let reply = try serve(worker, .get, "far")
         #expect(reply.status == .notPrimary)
@@ -455,7 +455,7 @@ import Testing
         #expect(nobody.value.isEmpty)
     }
 
-    @Test func `a write that was sent in an earlier epoch is refused, by who serves the slice now`() throws {
+    @Test func `the primary refuses a write that was sent in an earlier epoch`() throws {
         let worker = worker()
         var own = ByteBuffer()
         own.append(TestWorker.nodeGeneration(TestWorker.own))
@@ -470,7 +470,7 @@ import Testing
         #expect(try serve(worker, .get, "near").value == Array("n".utf8))
     }
 
-    @Test func `who is told of a later epoch asks again in it`() throws {
+    @Test func `a coordinator that learns of a later epoch retries in it`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\na\r\n")

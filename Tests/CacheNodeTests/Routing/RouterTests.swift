@@ -149,7 +149,7 @@ import Testing
 
     /// The second topology is wrong: it names the node without a store.
     @Test(arguments: [PeerNumber.none, TestWorker.own])
-    func `what no node serves ends at its deadline`(_ primary: PeerNumber) throws {
+    func `a request that no node serves ends at its deadline`(_ primary: PeerNumber) throws {
         let rig = Rig(primary: primary)
         rig.submit(.set, keys: "a", value: "one")
         rig.flush()

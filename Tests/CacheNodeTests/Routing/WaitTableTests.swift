@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct WaitTableTests {
     @Test(arguments: 1...5 as ClosedRange<UInt64>)
-    func `it behaves as two plain lists do`(seed: UInt64) {
+    func `the wait table agrees with a model of two lists`(seed: UInt64) {
         typealias Entry = (id: UInt64, row: WaitTable.Row, reason: WaitReason, until: Instant)
         var (random, table) = (Xoshiro256(seed: seed), WaitTable())
         var (waiting, woken): ([Entry], [Entry]) = ([], [])

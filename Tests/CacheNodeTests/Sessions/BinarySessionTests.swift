@@ -123,7 +123,7 @@ import Testing
         #expect(take(client).answers.map(\.status) == [.exists, .success, .exists, .notFound])
     }
 
-    @Test func `a counter is made where it is missing, and answers its number`() {
+    @Test func `a missing counter is created, and its value is returned`() {
         let client = TestClient(TestWorker())
         let never = big(UInt32.max)
         client.send(packet(.increment, extras: big(5 as UInt64, 10) + never, "n"))
@@ -176,7 +176,7 @@ import Testing
         }
     }
 
-    @Test func `a quiet failure is told where it belongs, behind what waits`() throws {
+    @Test func `the failure of a quiet request is reported in order, behind pending replies`() throws {
         let slice = Slice.index(of: KeyHash.hash(Array("far".utf8)))
         let worker = TestWorker(others: [slice: PeerNumber(2)])
         worker.connect(2)

@@ -67,7 +67,7 @@ import Testing
             ("set a 0 0 1\r\n1\r\nget", "STORED\r\n"), ("set a 0 0 5\r\n1", ""), ("get a", ""), ("", ""),
         ]
     )
-    func `what is more or less than a request about a key is left as it was`(says: String, hears: String) {
+    func `only input that is exactly one key request is gathered`(says: String, hears: String) {
         let crowd = Crowd(TestWorker(), count: 1)
         #expect(!crowd.gather(0, says))
         #expect(crowd.worker.plane.gatheredCount == 0)
@@ -112,7 +112,7 @@ import Testing
         #expect(worker.plane.requestCount == 3)
     }
 
-    @Test func `what was gathered comes before what is received, and before a new topology`() throws {
+    @Test func `gathered requests run before received input and before a new topology`() throws {
         let worker = TestWorker()
         let crowd = Crowd(worker, count: 2)
         #expect(crowd.gather(0, "set far 0 0 1\r\n1\r\n"))
@@ -123,7 +123,7 @@ import Testing
         #expect(crowd.clients[0].take() == "VALUE far 0 1\r\n1\r\nEND\r\n")
     }
 
-    @Test func `a client that is gone is passed over`() {
+    @Test func `the gathered request of a closed client is skipped`() {
         let crowd = Crowd(TestWorker(), count: 2)
         #expect(crowd.gather(0, "set a 0 0 1\r\n1\r\n"))
         #expect(crowd.gather(1, "get a\r\n"))
@@ -143,7 +143,7 @@ import Testing
         #expect(bytes.withUnsafeBytes { worker.plane.expect($0) } == bytes.count / 2)
     }
 
-    @Test func `asking for memory ahead changes nothing, whatever the frames are`() {
+    @Test func `prefetching has no effect, whatever the frames are`() {
         let worker = TestWorker()
         for seed in 1...200 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)

@@ -69,7 +69,7 @@ import Testing
     @Test(arguments: [
         "set _ _ _ 11\r\nshop secret\r\n", "set x 0 0 11 noreply\r\nshop secret\r\n", "set shop 0 0 6\r\nsecret\r\n",
     ])
-    func `both forms of text let a client in, with all that it sent behind`(_ login: String) throws {
+    func `both text logins succeed, and the requests pipelined behind them are served`(_ login: String) throws {
         let client = connect(try worker())
         client.send(login + "set a 0 0 3\r\none\r\nget a\r\n")
         #expect(client.take() == "")
@@ -80,7 +80,7 @@ import Testing
         #expect(!client.session.mustLogIn)
     }
 
-    @Test func `a wrong password is told, and another try is possible`() throws {
+    @Test func `a wrong password is reported, and the client may try again`() throws {
         let client = connect(try worker())
         #expect(ask(client, "set x 0 0 10\r\nshop wrong\r\n") == "CLIENT_ERROR authentication failure\r\n")
         #expect(ask(client, "get a\r\n") == refusal)
@@ -96,7 +96,7 @@ import Testing
         #expect(client.session.isClosing)
     }
 
-    @Test func `whoever has not logged in is the default user, whose first line may be a login`() throws {
+    @Test func `a client starts as the default user, and its first line may be a login`() throws {
         let worker = try worker(Self.users + "\ndefault - read -")
         let visitor = connect(worker)
         #expect(visitor.ask("get a\r\nset a 0 0 1\r\nx\r\n") == "END\r\nNOT_STORED\r\n")
@@ -262,7 +262,7 @@ import Testing
 
     // MARK: - A new users file
 
-    @Test func `a client may stay as long as its line does`() throws {
+    @Test func `a client stays connected while its credential is in the users file`() throws {
         let worker = try worker()
         let (shop, blog) = (client("shop", of: worker), client("blog", of: worker))
         let nobody = connect(worker)
@@ -273,7 +273,7 @@ import Testing
         #expect(!nobody.session.mustLogIn)
     }
 
-    @Test func `certificates are read again where there are some`() throws {
+    @Test func `certificates are reloaded only if TLS is configured`() throws {
         #expect(TestClient(TestWorker()).ask("refresh_certs\r\n") == "ERROR\r\n")
         var configuration = DataPlaneConfiguration()
         configuration.hasCertificates = true

@@ -51,7 +51,7 @@ import Testing
         }
     }
 
-    @Test func `one of all who miss a key makes it`() {
+    @Test func `exactly one of the clients that miss a key wins the right to create it`() {
         let worker = TestWorker()
         let clients = (0..<5).map { _ in TestClient(worker) }
         #expect(clients[0].ask("mg k v N30 t\r\n") == "VA 0 t30 W\r\n\r\n")
@@ -70,7 +70,7 @@ import Testing
         #expect(clients[2].ask("mg k v R30\r\n") == "VA 1 Z\r\ny\r\n")
     }
 
-    @Test func `a read tells the state before it`() {
+    @Test func `a meta get reports the item's state before the read`() {
         let worker = TestWorker()
         let client = TestClient(worker)
         _ = client.ask("set k 0 100 1\r\nx\r\n")
@@ -92,7 +92,7 @@ import Testing
         return worker
     }
 
-    @Test func `a quiet request keeps its place until its fate is known`() throws {
+    @Test func `a quiet request keeps its reply slot until it has a result`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("mg far v q\r\nmg far v q k Oab\r\nmg near v q\r\nmn\r\n")
@@ -105,7 +105,7 @@ import Testing
         #expect(client.session.isIdle)
     }
 
-    @Test func `the end of a batch is told when noreply requests have ended too`() throws {
+    @Test func `a no-op is answered only after earlier noreply requests have ended`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("set far 0 0 1 noreply\r\nx\r\nmn\r\n")

@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(arguments: requests, [0, 1, 30, 10_000, 1_000_000])
-    func `a client hears the same however much the socket takes`(_ request: String, _ room: Int) {
+    func `a client receives the same bytes however much the socket takes`(_ request: String, _ room: Int) {
         let sink = Sink(room: room)
         let client = client(sink)
         let rest = client.ask(request)

@@ -77,7 +77,7 @@ import Testing
         #expect(client.ask("get a\r\n") == "VALUE a 0 1\r\ny\r\nEND\r\n")
     }
 
-    @Test func `a store that is too large takes the old value with it`() {
+    @Test func `a store that is too large removes the old value`() {
         var configuration = DataPlaneConfiguration()
         configuration.itemBytesMax = 1024
         let client = TestClient(TestWorker(configuration: configuration))
@@ -96,13 +96,13 @@ import Testing
         #expect(client.worker.plane.counters.flushes == 2)
     }
 
-    @Test func `a quit takes nothing more`() {
+    @Test func `input after a quit is ignored`() {
         let client = TestClient(TestWorker())
         #expect(client.ask("set a 0 0 1\r\nx\r\nquit\r\nget a\r\n") == "STORED\r\n")
         #expect(client.session.isClosing)
     }
 
-    @Test func `a client that does not read is not read either`() {
+    @Test func `a session stops reading while its client does not take its replies`() {
         let client = TestClient(TestWorker())
         _ = client.ask("set a 0 0 100000\r\n" + String(repeating: "x", count: 100_000) + "\r\n")
         let asked = 100
@@ -171,7 +171,7 @@ import Testing
         #expect(isRight)
     }
 
-    @Test func `an idle session gives its room back`() {
+    @Test func `an idle session releases its buffers`() {
         let client = TestClient(TestWorker())
         client.send("set a 0 0 1\r\nx\r\nget a\r\n")
         #expect(client.session.output.buffer.capacityBytes > 0)
@@ -183,7 +183,7 @@ import Testing
         #expect(client.session.output.buffer.capacityBytes == 0)
     }
 
-    @Test func `answers before their turn wait in room that is bounded, though some always wait`() {
+    @Test func `out-of-order replies take bounded memory, even if some always wait`() {
         let session = ClientSession(token: 0, itemBytesMax: 1024)
         let answer = [UInt8](repeating: 7, count: 1000)
         var slow = session.reserve(for: ReplyFormat(.get))
@@ -200,7 +200,7 @@ import Testing
         #expect(session.storage.pointee.replies.held.capacityBytes < 4 * ReplyQueue.heldBytesKept)
     }
 
-    @Test func `an answer that is empty needs no room before its turn`() {
+    @Test func `an empty out-of-order reply takes no memory`() {
         let session = ClientSession(token: 0, itemBytesMax: 1024)
         let places = (0..<4).map { _ in session.reserve(for: ReplyFormat(.get)) }
         session.fill(places[1]) { $0.append(1) }
@@ -214,7 +214,7 @@ import Testing
         #expect(Array(session.output.unsent) == [0, 1, 2] && session.isIdle == false && !session.hasPlaces)
     }
 
-    @Test func `what clients do is counted`() {
+    @Test func `client commands are counted`() {
         let client = TestClient(TestWorker())
         client.send(says)
         let counters = client.worker.plane.counters

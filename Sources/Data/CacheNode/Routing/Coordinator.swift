@@ -9,8 +9,8 @@ import PeerProtocol
 //      └──────────────── resume ◀──────── WaitTable ◀─────┘
 //
 // A limit only delays a request. `expire` turns one into a miss or an error at its deadline, or in a known outage. A request
-// also ends without its result if the disk is late with a read (`giveUpOnDisk`), if it is an abandoned write that is dropped,
-// or if the primary has `forgotten` or `denied` it. `FalseMisses` counts the reads among them.
+// also ends without its result if the disk is late with a read (`giveUpOnDisk`, `awaitRecord`), if it is an abandoned write
+// that is dropped, or if the primary replies `forgotten` or `denied`. `FalseMisses` has the reasons for such misses.
 
 /// What follows from an attempt.
 enum NextStep {

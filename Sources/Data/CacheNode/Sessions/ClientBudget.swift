@@ -93,7 +93,7 @@ struct ClientBudget {
 
     /// Charges a session for what it uses now. Call it after every change that may be large.
     @inline(__always)
-    mutating func settle(_ session: ClientSession) {
+    mutating func updateCharge(_ session: ClientSession) {
         let storage = session.storage
         let charged = storage.pointee.memory.activeBytes &+ storage.pointee.memory.passiveBytes
         if charged > 0 || usage(storage) > limits.smallBytes { recharge(storage) }
@@ -134,7 +134,7 @@ struct ClientBudget {
     @inline(__always)
     mutating func noteSent(_ bytes: Int, to session: ClientSession) {
         if session.storage.pointee.memory.idleChecks > 0 { noteProgress(bytes, session.storage) }
-        settle(session)
+        updateCharge(session)
     }
 
     private func noteProgress(_ bytes: Int, _ storage: Storage) {
@@ -156,7 +156,7 @@ struct ClientBudget {
             noteLargeInput(left: left, consumed: consumed, wanted: wanted, of: session)
         }
         storage.pointee.memory.inputBytes = left
-        settle(session)
+        updateCharge(session)
     }
 
     @inline(never)
@@ -188,7 +188,7 @@ struct ClientBudget {
             waiting.removeAll { $0 === session }
             hasWaiting = !waiting.isEmpty
         }
-        settle(session)
+        updateCharge(session)
     }
 
     // MARK: - Values

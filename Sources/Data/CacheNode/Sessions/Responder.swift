@@ -270,7 +270,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 request.pointee.tag.format.write(request.pointee.key, reply, timedOut: ending == .unserved, to: &$0)
             }
             if refills.isOn, isNext { refills.noteReplies(after: request, session, abandonment, now) }
-            budget.settle(session)
+            budget.updateCharge(session)
             scheduler.resume(session)
         }
         request.pointee.tag.session.release()
@@ -313,7 +313,7 @@ struct Responder: ~Copyable, RouterDelegate {
         guard admits(valueBytes: valueBytes, for: owed) else { return false }
         let session = owed.session.takeUnretainedValue()
         session.storage.pointee.load.reserve(valueBytes)
-        budget.settle(session)
+        budget.updateCharge(session)
         return true
     }
 
@@ -324,7 +324,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let session = request.pointee.tag.session.takeUnretainedValue()
         let read = SessionLoad.DeferredRead(place: place, id: id, valueBytes: valueBytes)
         session.storage.pointee.load.add(read, transferBytes: request.pointee.transferBytes)
-        budget.settle(session)
+        budget.updateCharge(session)
     }
 
     mutating func beginWait(
@@ -375,7 +375,7 @@ struct Responder: ~Copyable, RouterDelegate {
             case .denied(.setting): owed.format.write(.flushNotAllowed, to: &buffer)
             }
         }
-        budget.settle(owed.session)
+        budget.updateCharge(owed.session)
         scheduler.resume(owed.session)
         scheduler.resumeStarved()
     }
@@ -386,7 +386,7 @@ struct Responder: ~Copyable, RouterDelegate {
         var listing = session.storage.pointee.state.listing.take()
         session.fill(owed.place) { if listing?.write(part, to: &$0) == true { listing = nil } }
         session.storage.pointee.state.listing = listing
-        budget.settle(session)
+        budget.updateCharge(session)
         scheduler.resume(session)
         scheduler.resumeStarved()
     }

@@ -391,7 +391,7 @@ struct SessionDispatcher: ~Copyable {
                 responder.scheduler.equip(session)
                 let isExecuted = execute(keys + index, inputBytes: keys[index].details.end, session, &router, &turn)
                 precondition(isExecuted, "a session at rest had to wait")
-                responder.budget.settle(session)
+                responder.budget.updateCharge(session)
             }
         }
     }

@@ -12,7 +12,7 @@ import PeerProtocol
 
 /// The near cache's state in a pending read.
 struct NearRead {
-    /// How often it has been told `changed`, has waited or has lost its entry.
+    /// How often the read has got `changed`, has waited or has lost its entry.
     fileprivate var detourCount: UInt8 = 0
     /// What the store had of its key at the last attempt: an entry, or else the record of a large fetch.
     fileprivate var hadEntry = false
@@ -27,14 +27,14 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     private struct Leader {
         var hash: UInt64 = 0
-        /// It leads while this attempt is under way.
+        /// The read is the leader while this attempt is under way.
         var id: UInt64 = 0
         var hasFollowers = false
     }
 
     /// A later key with the same place displaces a leader, which costs at most another fetch.
     private static var leaderCount: Int { 512 }
-    /// After so many detours, a read brings its own value.
+    /// After this many waits and repeats, a read fetches its own value.
     private static var detoursMax: UInt8 { 3 }
 
     private let inPlace = InPlace()
@@ -54,7 +54,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         leaders = Array(repeating: Leader(), count: isOn ? Self.leaderCount : 0)
     }
 
-    /// What its entries take.
+    /// The memory that the entries take.
     var usedBytes: Int { store?.statistics.bytes ?? 0 }
 
     @inline(__always)
@@ -91,7 +91,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             leaders[place] = Leader(hash: key.hash, id: requests.successor(of: id))
         }
         if isFollower, needsFetch, detours < Self.detoursMax - 1 {
-            // It waits only once.
+            // A read waits for a leader only once.
             request.pointee.near.detourCount = Self.detoursMax - 1
             return leaders[place].id
         }

@@ -3,7 +3,7 @@ package import ClusterCore
 import PeerProtocol
 
 package struct NearCacheConfiguration: Sendable {
-    /// Of one worker; 0 turns the near cache off.
+    /// The memory for one worker; 0 turns the near cache off.
     package var memoryBytes = 0
     /// Shorter values are not kept.
     package var valueBytesMin = 1024
@@ -31,7 +31,7 @@ final class NearStore {
 
     private var shard: Shard
     private var fetches: [Fetch]
-    /// Wraps around.
+    /// This count wraps around.
     private var fetchedUnits: UInt32 = 0
     private let windowUnits: UInt32
     private let valueBytesMax: Int

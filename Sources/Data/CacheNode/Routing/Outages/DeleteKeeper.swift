@@ -3,13 +3,13 @@ import PeerProtocol
 
 /// A worker's part in `KeptDeletes`: which failed requests leave a delete, and when those are carried out.
 struct DeleteKeeper {
-    /// How many a worker has under way.
+    /// The most kept deletes that a worker has under way.
     private static let claimsMax = 128
-    /// How often it looks for deletes whose slices are served again.
+    /// How often a worker looks for deletes whose slices are served again.
     private static let checkMilliseconds: UInt64 = 20
 
     private let list: KeptDeletes
-    /// The same, for the hot path: all workers would contend for its reference count.
+    /// An unmanaged reference for the hot path, because all workers would contend for its reference count.
     private let unmanaged: Unmanaged<KeptDeletes>
     private let rules: ReplicationRules
     /// Whether the primaries take kept deletes; nil at a gateway that has not reached any node yet.

@@ -41,7 +41,7 @@ package struct KeptDelete: Hashable, Sendable {
 
     fileprivate var bytes: Int { Self.overheadBytes + frame.count }
 
-    /// Whether it does all that an earlier delete would.
+    /// Whether this delete makes an earlier one unnecessary.
     fileprivate func covers(_ earlier: KeptDelete) -> Bool {
         withFrame { new in
             earlier.withFrame { old in
@@ -71,10 +71,10 @@ package final class KeptDeletes: @unchecked Sendable {
         package var count = 0
         package var bytes = 0
         package var bytesMax = 0
-        /// How many have been kept so far, and how many could not be.
+        /// How many deletes have been kept so far, and how many were dropped.
         package var kept: UInt64 = 0
         package var dropped: UInt64 = 0
-        /// When the last one was dropped, also by an earlier process.
+        /// When the last delete was dropped, also by an earlier process.
         package var droppedAt: Instant?
     }
 
@@ -88,14 +88,14 @@ package final class KeptDeletes: @unchecked Sendable {
 
     /// The deletes of one hash, which are carried out one at a time.
     private struct Entry {
-        /// Oldest first, and never empty.
+        /// The deletes, oldest first. The list is never empty.
         var deletes: [KeptDelete] = []
         /// Whether a worker is carrying out the first.
         var isClaimed = false
         var isQueued = false
     }
 
-    /// For how long after a drop `status` advises a flush, unless one follows.
+    /// After a dropped delete, `status` advises a flush for this long or until one is done.
     package static let adviceMilliseconds: UInt64 = 3_600_000
     /// How many hashes one `claim` looks at.
     private static let visitsMax = 1024
@@ -188,7 +188,7 @@ package final class KeptDeletes: @unchecked Sendable {
             entry.isClaimed = false
             if isDone { account(entry.deletes.removeFirst(), -1) }
             store(entry, hash)
-            // Frees their memory.
+            // Frees the deletes' memory.
             if entries.isEmpty { (entries, queue) = ([:], []) }
         }
     }

@@ -11,7 +11,7 @@ import PeerProtocol
 struct OutageWatch {
     private struct Suspect {
         let peer: PeerNumber
-        /// How long it has been suspect, excluding pauses of this process.
+        /// How long the primary has been suspect, excluding pauses of this process.
         var milliseconds: UInt64 = 0
         var hasFailed = false
         /// When the next probe is due. A response brings it forward to `answeredProbeAt`.
@@ -23,7 +23,7 @@ struct OutageWatch {
     static let probeID: UInt64 = 1
     /// Handoffs and most slow requests are over before the first probe.
     private static let graceMilliseconds: UInt64 = 500
-    /// Between two checks: until a primary has failed, and then for each member.
+    /// The time between two checks until a primary has failed, and the time for each member after that.
     private static let checkMilliseconds: UInt64 = 100
     private static let probeMillisecondsPerMember: UInt64 = 5
     /// After this time an unanswered probe is repeated.
@@ -136,7 +136,7 @@ struct OutageWatch {
         } while routes.primary(of: Slice.index(of: KeyHash.hash(key.bytes))) != peer
         turn.send(to: .peer(peer)) {
             var frame = RequestFrame(id: Self.probeID, epoch: 0, verb: .inspect, key: key.bytes)
-            // As a repetition it does not count in the statistics of gateways.
+            // The probe is marked as a retry, so that it does not count in the statistics of gateways.
             frame.ageMilliseconds = 1
             frame.append(to: &$0)
         }

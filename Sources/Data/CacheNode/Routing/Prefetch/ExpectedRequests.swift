@@ -3,12 +3,12 @@ import PeerProtocol
 
 /// Requests of another node that were decoded and hashed ahead of their execution, to prefetch what they need.
 struct ExpectedRequests: ~Copyable {
-    /// Its details are the address of the frame's body; 0 of an entry, which is only prefetched.
+    /// The details of a request are the address of its frame's body. They are 0 for a stream entry, which is only prefetched.
     typealias Expected = RoutedRequest<Int>
 
     let keys = UnsafeMutablePointer<Expected>.allocate(capacity: Expected.countMax)
     private(set) var count = 0
-    /// The first that was not taken yet.
+    /// The index of the first request that was not taken yet.
     private var next = 0
 
     deinit {

@@ -141,7 +141,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     private let worker: UInt16
     private let shards: LocalShards?
     private let timeoutMilliseconds: UInt64
-    /// Oldest first.
+    /// The flushes under way, oldest first.
     private var flushes: [Flush<Tag>] = []
     private var flushCounter: UInt64 = 0
     private var inquiryCounter: UInt64 = 0
@@ -300,7 +300,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         } else {
             flushes[index].change(slice, to: .elsewhere)
         }
-        settle(index, &turn, finish)
+        finishOrSchedule(index, &turn, finish)
     }
 
     /// Handles a response that lists the slices which another node has flushed.
@@ -319,7 +319,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
             return finish(tag, .denied(denial))
         }
         flushes[index].end(inquiry)
-        settle(index, &turn, finish)
+        finishOrSchedule(index, &turn, finish)
     }
 
     /// Retries the slices whose primary has changed since the request, because the old one may be down or paused.
@@ -348,7 +348,8 @@ struct FlushCoordinator<Tag>: ~Copyable {
         }
     }
 
-    private mutating func settle(_ index: Int, _ turn: inout Turn, _ finish: Finish) {
+    /// Replies to a flush that is complete, or schedules its next step.
+    private mutating func finishOrSchedule(_ index: Int, _ turn: inout Turn, _ finish: Finish) {
         if flushes[index].isSettled {
             Self.answer(flushes.remove(at: index), &turn, finish)
             return

@@ -4,7 +4,7 @@
 /// the connection's consecutive misses of one key, and their refill. Only the misses of earlier rounds are disregarded:
 /// threads may share the connection, and any miss of this round may be that of the refilling thread.
 struct DoubleCheckDetector {
-    /// So many rounds in a row must fit: the connection's first ones, or those after one that did not.
+    /// How many rounds in a row must fit the pattern: at the start of a connection, and after a round that did not.
     private static let initialRounds: UInt8 = 3
     private static let laterRounds: UInt8 = 16
 

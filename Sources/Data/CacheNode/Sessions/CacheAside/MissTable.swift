@@ -9,9 +9,9 @@ struct MissTable: ~Copyable {
     /// The miss that a refill is taken to follow.
     struct Match: Equatable {
         var bound: UInt64
-        /// Of the whole group.
+        /// The oldest bound in the whole group.
         var oldestBound: UInt64
-        /// Whether it is from the refill's own connection.
+        /// Whether the miss is from the refill's own connection.
         var isOwn: Bool
     }
 
@@ -27,12 +27,12 @@ struct MissTable: ~Copyable {
         /// 0 in a marker.
         var connection: UInt32
         var openCount: UInt16
-        /// From the oldest miss to the newest.
+        /// The time from the entry's oldest miss to its newest.
         var spanMilliseconds: UInt16
-        /// In its bucket, newest first. `next` also links the free entries.
+        /// The links in the entry's bucket, newest first. `next` also links the free entries.
         var next: Link = 0
         var previous: Link = 0
-        /// In the whole table.
+        /// The links in the list of all entries.
         var older: Link = 0
         var newer: Link = 0
     }
@@ -153,7 +153,7 @@ struct MissTable: ~Copyable {
 
     mutating func countSkippedWait() { skippedWaitCount += 1 }
 
-    /// Its misses are merged with those of other closed connections when their keys are missed again.
+    /// Records a closed connection. Its misses are merged with those of other closed ones when their keys are missed again.
     mutating func noteClosed(_ connection: UInt32) {
         if closed.isEmpty { closed = Array(repeating: 0, count: Self.closedCountMax) }
         closed[Int(connection) % Self.closedCountMax] = connection
@@ -285,7 +285,8 @@ struct MissTable: ~Copyable {
         }
     }
 
-    /// Bounds of one primary and epoch are ordered and close to each other. Of two others one is outdated, as 0 is.
+    /// Bounds of one primary and epoch are ordered and close to each other. Of any other two, one is outdated,
+    /// and so is the bound 0.
     private static func older(_ first: UInt64, _ second: UInt64) -> UInt64 {
         let distance = Int64(bitPattern: first &- second)
         guard first != 0, second != 0, distance.magnitude < 1 << 40 else { return 0 }

@@ -12,7 +12,7 @@ package final class OpenMisses: @unchecked Sendable {
         package var dropped: UInt64 = 0
         /// Misses that were not refilled within the window.
         package var expired: UInt64 = 0
-        /// Whether it has dropped one within the last window.
+        /// Whether a miss was dropped within the last window.
         package var isOverflowing = false
         /// Reads that missed at once, because the `WaitBudget` of their prefix was used up.
         package var skippedWaits: UInt64 = 0
@@ -21,7 +21,7 @@ package final class OpenMisses: @unchecked Sendable {
     }
 
     package static let countMaxDefault = 131_072
-    /// How many locks it needs.
+    /// The number of stripes, each of which needs a lock.
     package static let stripeCount = 1 << stripeBits
     private static let stripeBits = 4
     /// Each stripe has cache lines of its own.
@@ -61,7 +61,7 @@ package final class OpenMisses: @unchecked Sendable {
         return sums
     }
 
-    /// For the next process. The clients must be paused.
+    /// Summarizes the open misses for the next process. The clients must be paused.
     package var summary: MissSummary {
         var summary = MissSummary()
         for stripe in 0..<Self.stripeCount { withTable(stripe) { $0.summarize(into: &summary) } }

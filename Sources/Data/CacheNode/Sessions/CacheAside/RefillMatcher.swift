@@ -25,7 +25,7 @@ struct RefillMatcher: ~Copyable {
         let tenant: UInt32
     }
 
-    /// A session's part.
+    /// The cache-aside state of one session.
     struct Record {
         /// See `ClientSession.address`.
         var address: UInt64 = 0
@@ -37,7 +37,7 @@ struct RefillMatcher: ~Copyable {
         fileprivate var waitingID: UInt64?
         /// Oldest first. In a pool, some may have been refilled through another connection.
         fileprivate var awaited: [AwaitedRefill] = []
-        /// Those whose replies wait behind an earlier one.
+        /// The refills whose replies wait behind an earlier reply.
         fileprivate var held: [Refill] = []
         /// The hash of a key whose refill by `add` has just been refused.
         fileprivate var refusedHash: UInt64?
@@ -56,7 +56,7 @@ struct RefillMatcher: ~Copyable {
 
     /// Refills nest when cached fragments contain others. The readers of the ones beyond this time out if the client closes.
     private static let awaitedMax = 8
-    /// Beyond so many refills in `Record.held`, misses close at once.
+    /// If `Record.held` has this many refills, further ones close their misses at once.
     private static let heldMax = 1024
     /// A write that may have waited this long in its socket has no bound if a miss has expired meanwhile.
     private static let longStallMilliseconds: UInt64 = 1000
@@ -67,7 +67,7 @@ struct RefillMatcher: ~Copyable {
     private var allowsWaits = false
     private var windowMilliseconds: UInt64 = 0
     private var prefixes = KeyPrefixes([])
-    /// In the order of `prefixes`.
+    /// One budget for each prefix, in the order of `prefixes`.
     private var budgets: [WaitBudget] = []
     private var waitMilliseconds: UInt64 = 0
     /// Whether primaries know `refillByAddress`.
@@ -275,7 +275,7 @@ struct RefillMatcher: ~Copyable {
         }
     }
 
-    /// `mg` with `N` or `R` has its own way to choose who refills.
+    /// `mg` with `N` or `R` selects a winner instead, which refills the key.
     @inline(__always)
     private static func opensMiss(_ verb: RequestFrame.Verb?, _ options: OperationParameters.Options) -> Bool {
         verb == .get || verb == .getAndTouch || (verb == .metaGet && options.isDisjoint(with: [.creates, .recaches]))

@@ -8,7 +8,7 @@ struct TenantShares {
     private var shares: [(entries: Int, droppedAt: UInt64?)] = [(0, nil)]
     /// Never iterated.
     private var indices: [UInt32: Index] = [:]
-    /// Whose entries are dropped.
+    /// The tenant whose entries are dropped.
     private(set) var victim: Index = 0
 
     mutating func index(of tenant: UInt32) -> Index {

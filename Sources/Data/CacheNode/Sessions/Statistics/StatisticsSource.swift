@@ -45,7 +45,7 @@ package struct TLSFacts: Sendable {
     /// Completed handshakes, and connections that closed before completing one.
     package var handshakes: UInt64
     package var handshakesFailed: UInt64
-    /// Since the certificate was read.
+    /// The time since the certificate was read.
     package var certificateSeconds: UInt64
 
     package init(handshakes: UInt64, handshakesFailed: UInt64, certificateSeconds: UInt64) {
@@ -61,7 +61,7 @@ package struct ConnectionFacts: Sendable {
     /// Nil where the connection is gone already.
     package var client: Endpoint?
     package var listener: Endpoint?
-    /// It comes from this host, by a unix socket, and has no address.
+    /// The client is connected by a Unix socket, and so has no address.
     package var isLocal: Bool
     /// The time since the client last sent anything.
     package var silentSeconds: UInt64

@@ -42,7 +42,7 @@ package struct WatchQueues: ~Copyable {
 
     package init() {}
 
-    /// What any watcher wants.
+    /// The topics that at least one watcher wants.
     package var topics: WatchTopics { queues.reduce(into: []) { $0.formUnion($1.topics) } }
 
     /// The workers to wake, because a queue of theirs is no longer empty.

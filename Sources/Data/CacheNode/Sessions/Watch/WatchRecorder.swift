@@ -18,10 +18,10 @@ struct WatchRecorder: ~Copyable {
         var dropped: [Audience: UInt64] = [:]
     }
 
-    /// Whether anybody watches. It is all that a request reads otherwise.
+    /// Whether the process has a watcher. Without one, a request reads only this property.
     private(set) var isOn = false
     private var topics: WatchTopics = []
-    /// In memory of its own, because `Responder` records in methods that do not mutate it.
+    /// The events have memory of their own, because `Responder` records in methods that do not mutate it.
     private let batch = UnsafeMutablePointer<Batch>.allocate(capacity: 1)
 
     init() { batch.initialize(to: Batch()) }

@@ -6,7 +6,7 @@ struct Watchers {
     private struct Watcher {
         let session: ClientSession
         let id: UInt64
-        /// Its output had not left at the last `advance`, so its queue may have lines for which nobody wakes the worker.
+        /// The watcher's output had not left at the last `advance`, so its queue may have lines for which nobody wakes the worker.
         var isBehind = false
     }
 
@@ -53,7 +53,7 @@ struct Watchers {
         for (session, lines) in deliveries where !lines.isEmpty {
             responder.scheduler.equip(session)
             session.write { $0.append(lines) }
-            responder.budget.settle(session)
+            responder.budget.updateCharge(session)
             responder.scheduler.resume(session)
         }
     }
