@@ -88,11 +88,11 @@ class ReleaseScriptTest(unittest.TestCase):
         self.assertIn("not fully optimized", done.stderr)
 
     @support.long
-    def test_actionlint_accepts_the_workflow(self) -> None:
+    def test_actionlint_accepts_the_workflows(self) -> None:
         actionlint = TOP / ".build/workflow/bin/actionlint"
         if not actionlint.exists():
             self.skipTest("this needs 'ops/setup workflow'")
-        self.assertEqual(output(actionlint, TOP / ".github/workflows/release.yml"), "")
+        self.assertEqual(output(actionlint, *TOP.glob(".github/workflows/*.yml")), "")
 
 
 @support.long

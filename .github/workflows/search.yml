@@ -1,0 +1,23 @@
+# Runs simulator seeds that have not run before. The log has the command that repeats each failure.
+name: Search
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  search:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: swift:6.3-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: ops/test --search 120
