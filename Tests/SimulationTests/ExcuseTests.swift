@@ -1,3 +1,5 @@
+import CacheNode
+import ClusterControl
 import ClusterCore
 import Testing
 
@@ -11,7 +13,74 @@ import Testing
     private func world(isCalm: Bool) -> World {
         let world = World(WorldOptions(seed: 1))
         (world.time, world.monitor.isDisturbed) = (10 * Self.second, !isCalm)
+        if isCalm { world.faults.beginPeriod(Self.ring, at: 0) }
         return world
+    }
+
+    /// Its slices have no owners.
+    private static let ring = Topology(
+        version: 1,
+        own: .none,
+        ringHash: 1,
+        peers: [],
+        primaries: [],
+        epochs: [],
+        ownerCount: 0,
+        desired: []
+    )
+
+    /// Five nodes that have settled, and a key that n4 has and one that it has not.
+    private func settledWorld() throws -> (world: World, ownKey: String, otherKey: String) {
+        let world = World(WorldOptions(seed: 1))
+        world.startAll()
+        world.settle(within: 30_000)
+        world.run(milliseconds: 1000)
+        let topology = try #require(world.nodes[3].process).control.topology
+        func isOwn(_ key: String) -> Bool {
+            topology.desiredOwners(of: Slice.index(of: world.hash(of: key))).contains(topology.own)
+        }
+        let keys = (0..<100).map { "k\($0)" }
+        return (world, try #require(keys.first(where: isOwn)), try #require(keys.first { !isOwn($0) }))
+    }
+
+    private func excuse(_ key: String, at node: Int, timeout: UInt64? = nil, in world: World) -> Excuse? {
+        let sentAt = world.time - Self.second / 2
+        let request = FailedRequest(
+            sentAt: sentAt,
+            coordinator: world.nodes[node],
+            keys: [key],
+            timeoutMilliseconds: timeout
+        )
+        return world.grant(.errorInFault, to: request)
+    }
+
+    @Test func `a fault excuses errors at its node and for its slices, and all only without a quorum`() throws {
+        let (world, ownKey, otherKey) = try settledWorld()
+        world.pause(3)
+        #expect(excuse(ownKey, at: 0, in: world) == .errorInFault)
+        #expect(excuse(otherKey, at: 3, in: world) == .errorInFault)
+        #expect(excuse(otherKey, at: 0, in: world) == nil)
+        for index in [1, 2] { world.pause(index) }
+        #expect(world.cause(of: FailedRequest(sentAt: world.time, coordinator: world.nodes[0], keys: [])) == .fault)
+    }
+
+    @Test func `a lone planned change excuses only a short timeout`() throws {
+        let (world, ownKey, otherKey) = try settledWorld()
+        world.stop(3)
+        #expect(excuse(ownKey, at: 0, in: world) == nil)
+        #expect(excuse(ownKey, at: 0, timeout: 500, in: world) == nil)
+        #expect(excuse(ownKey, at: 0, timeout: 100, in: world) == .shortTimeout)
+        #expect(excuse(otherKey, at: 0, timeout: 100, in: world) == nil)
+        world.stop(2)
+        #expect(excuse(ownKey, at: 0, in: world) == .errorInFault)
+    }
+
+    @Test(arguments: [false, true])
+    func `a report of a late replica counts only if it has a cause`(hasCause: Bool) throws {
+        let world = try settledWorld().world
+        if hasCause { world.slowDisk(3, milliseconds: 200) }
+        world.observe(.late(name: "n4"), try #require(world.nodes[0].process))
+        #expect(world.monitor.lateUntil.isEmpty == !hasCause)
     }
 
     @Test func `an eviction excuses only earlier writes of its key`() {
@@ -39,7 +108,7 @@ import Testing
         removals.add(7, .failedDelete, from: source, at: 0)
         removals.noteSent(frame: 1, at: sentAt * Self.second)
         removals.noteArrival(frame: 1, for: 7, at: 9 * Self.second)
-        #expect((removals.excuse(for: 7, storedAt: 7 * Self.second) != nil) == isExcused)
+        #expect(removals.excuse(for: 7, storedAt: 7 * Self.second) == (isExcused ? .queuedDeleteRunsLate : nil))
         #expect(removals.excuse(for: 7, storedAt: 10 * Self.second) == nil)
     }
 

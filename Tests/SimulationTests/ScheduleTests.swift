@@ -1,3 +1,4 @@
+import ClusterControl
 import ClusterCore
 import Testing
 
@@ -70,13 +71,87 @@ import Testing
         #expect(Schedule.Option.allCases.filter { !options.contains($0.rawValue) } == [.takesOvertaken])
     }
 
-    @Test func `random schedules have hot restarts during other faults`() {
-        var faults: Set<Substring> = []
-        for seed: UInt64 in 1...500 {
-            let verbs = Scenario.random(seed: seed, links: true).steps.map { $0.text.prefix { $0 != " " } }
-            for index in verbs.indices.dropFirst(2) where verbs[index] == "restart" { faults.insert(verbs[index - 2]) }
+    /// The faults of a schedule that are under way at a planned change, or begin within 0.2 s after it.
+    private func meetings(in steps: [Scenario.Step]) -> [(fault: String, change: String)] {
+        var (found, faults): ([(fault: String, change: String)], [String]) = ([], [])
+        var lastChange: String?
+        for step in steps {
+            switch step {
+            case .heal, .settle, .start, .startAll, .resume: (faults, lastChange) = ([], nil)
+            case .run(let milliseconds): if milliseconds > 200 { lastChange = nil }
+            case .addNode, .drain, .stop, .restart:
+                lastChange = kind(of: step)
+                found += faults.map { ($0, kind(of: step)) }
+            case _ where step.isFault:
+                if let lastChange { found.append((kind(of: step), lastChange)) }
+                faults.append(kind(of: step))
+            default: break
+            }
         }
-        #expect(faults.isSuperset(of: ["crash", "powerLoss", "pause", "partition", "cut", "drain", "lossOfAll"]))
+        return found
+    }
+
+    private func kind(of step: Scenario.Step) -> String {
+        if case .sicken(_, let sickness) = step { return sickness.rawValue }
+        return String(step.text.prefix { $0 != " " })
+    }
+
+    @Test func `in random schedules every fault meets every planned change`() {
+        // The openings are scripts, which need an undisturbed cluster.
+        let drawn = (1...6000).filter { Scenario.opening(seed: $0) == nil }.map {
+            Scenario.random(seed: $0, links: true).steps
+        }
+        let faults = Set(drawn.joined().filter(\.isFault).map(kind))
+        #expect(faults.isSuperset(of: Sickness.allCases.map(\.rawValue) + ["addCluster", "breakDisk", "retire"]))
+        let met = Set(drawn.flatMap(meetings).map { "\($0.fault) and \($0.change)" })
+        let pairs = faults.sorted().flatMap { fault in
+            ["addNode", "drain", "stop", "restart"].map { "\(fault) and \($0)" }
+        }
+        #expect(pairs.filter { !met.contains($0) } == [])
+    }
+
+    @Test func `every planned change also comes alone`() {
+        var counts: [String: Int] = [:]
+        for seed: UInt64 in 1...500 {
+            let periods = Scenario.random(seed: seed).steps.split { if case .settle = $0 { true } else { false } }
+            for period in periods {
+                let steps = period.filter { $0.isFault || $0.effect == .plannedChange }
+                if steps.count == 1 { counts[kind(of: steps[0]), default: 0] += 1 }
+            }
+        }
+        for change in ["addNode", "drain", "stop", "restart"] { #expect(counts[change, default: 0] >= 10, "\(change)") }
+    }
+
+    @Test(arguments: [false, true])
+    func `most random schedules have all features that are on by default`(hasDisks: Bool) {
+        let drawn = (1...1000).map { Scenario.random(seed: $0) }.filter { ($0.load.disk != nil) == hasDisks }
+        let world = World(WorldOptions(seed: 1))
+        #expect(world.changeableSettings(of: world.nodes[0]).quarantines)
+        let complete = drawn.filter { scenario in
+            let size = scenario.steps.reduce(scenario.nodes) { if case .addNode = $1 { $0 + 1 } else { $0 } }
+            // Quarantine, relays and failover reads need three nodes, a replica and cluster version 4.
+            return size >= 3 && scenario.replicas > 0
+                && scenario.program >= .fourth && !scenario.takesOvertakenWrites
+        }
+        #expect(2 * complete.count > drawn.count)
+    }
+
+    @Test func `random schedules draw what operators do and meet`() {
+        let drawn = (1...500).map { Scenario.random(seed: $0) }
+        func count(of verb: String, atLeast least: Int = 1) -> Int {
+            drawn.count { $0.steps.count { kind(of: $0) == verb } >= least }
+        }
+        #expect(count(of: "retire", atLeast: 2) >= 20)
+        for verb in ["flappingPort", "constantDelay", "fill", "deleteBatch"] {
+            #expect(count(of: verb) >= 20, "\(verb)")
+        }
+        let pairs = drawn.count { scenario in
+            zip(scenario.steps, scenario.steps.dropFirst()).contains {
+                if case (.sicken, .sicken) = $0 { true } else { false }
+            }
+        }
+        #expect(pairs >= 20)
+        #expect(drawn.count { $0.load.pipelineCountMax != nil && $0.load.timeoutMilliseconds != nil } >= 20)
     }
 
     @Test func `about half of the random schedules have cache-aside, and keep its options as text`() throws {

@@ -81,8 +81,6 @@ package struct ControlConfiguration: Sendable {
     package var newestVersion = ClusterVersion.newest
     /// The simulator lowers it to get a cluster such as an older release has bootstrapped.
     package var bootstrapVersionMax = ClusterVersion.newest
-    /// Whether sick nodes are looked for. The simulator has it as an option.
-    package var watchesHealth = true
     /// Only simulations and tests switch a rule off.
     package var rules: ClusterRules = .all
 

@@ -102,6 +102,8 @@ package final class World {
     var losses = Losses()
     var removals = LateRemovals()
     var monitor = Monitor()
+    var faults = FaultScope()
+    var batch = DeleteBatch()
     /// A cache, because all nodes compute the same rings.
     private var rings: [RingOrder: RingOrder.Result] = [:]
 
@@ -538,9 +540,6 @@ package final class World {
             let bytes = UnsafeRawBufferPointer(rebasing: thread.turn.bytes.bytes[send.start..<send.end])
             append(bytes, to: connection, process, thread, isUrgent: send.isUrgent)
         }
-        if !options.load.hasQuarantine, !thread.turn.signals.isEmpty {
-            thread.turn.signals.removeAll { if case .silent = $0 { true } else { false } }
-        }
         let rest = (thread.turn.completions, thread.turn.signals)
         thread.turn.removeAll()
         return rest
@@ -652,9 +651,9 @@ package final class World {
         guard !network.isBlocked(source, target) else { return }
         if UInt64.random(in: 0..<1000, using: &random) < network.lossThousandths { return }
         let event = Event.Kind.datagram(from: process.node.endpoint, node: target, bytes: bytes, isStreamed: false)
-        schedule(event, after: network.delay(using: &random))
+        schedule(event, after: network.delay(using: &random) + network.sick.latency(source, target))
         if UInt64.random(in: 0..<1000, using: &random) < network.duplicateThousandths {
-            schedule(event, after: network.delay(using: &random) * 4)
+            schedule(event, after: network.delay(using: &random) * 4 + network.sick.latency(source, target))
         }
     }
 

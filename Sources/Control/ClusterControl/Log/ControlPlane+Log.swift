@@ -1,5 +1,5 @@
 import CacheNode
-import ClusterCore
+package import ClusterCore
 import ClusterLog
 import Membership
 import PeerProtocol
@@ -215,6 +215,9 @@ extension ControlPlane {
 
     /// Whether the current voters are the desired ones.
     package var hasAllVoters: Bool { log.hasItsVoters }
+
+    /// Whether these nodes are a quorum of the newest voters that this node knows.
+    package func isQuorum(_ isIncluded: (NodeID) -> Bool) -> Bool { log.raft.newestVoters.isQuorum(isIncluded) }
 
     /// Passes the members and the desired placement to the log, which may revoke the lease at once.
     mutating func refreshLogMembers(_ call: inout ControlCall) {

@@ -8,13 +8,13 @@ import SliceTable
 
 // Gathers the evidence about sick nodes; see `HealthWatch`.
 extension ControlPlane {
-    private var watchesHealth: Bool { configuration.watchesHealth && clusterVersion >= .fourth }
+    private var supportsQuarantine: Bool { clusterVersion >= .fourth }
 
     /// With fewer voters, nobody can tell which of two nodes is the sick one.
     var hasThreeVoters: Bool { log.appliedVoters.current.count >= 3 }
 
     mutating func suspect(_ peer: PeerNumber, now: Instant) {
-        guard watchesHealth, hasThreeVoters, let index = peers.index(ofOther: peer), !peers[index].isGone else {
+        guard supportsQuarantine, hasThreeVoters, let index = peers.index(ofOther: peer), !peers[index].isGone else {
             return
         }
         let node = peers[index].nodeGeneration.node
@@ -36,7 +36,7 @@ extension ControlPlane {
     private mutating func chooseProbeTargets(_ now: Instant) {
         let quarantined = peers.health.judge.node
         var members: [NodeID] = []
-        if watchesHealth, log.isVoter {
+        if supportsQuarantine, log.isVoter {
             for (index, record) in presentMembers where index != PeerTable.ownIndex {
                 if record.id != quarantined,
                     record.lifecycle == .joining || peers[index].isStopping || peers.isRelayed(index)
@@ -58,8 +58,9 @@ extension ControlPlane {
             compares: configuration.rules.comparesSickNodes,
             now: now
         )
-        let disk = watchesHealth ? replication.summary.disk : DiskEvidence()
-        guard let report = peers.health.board.report(of: own, findings: findings, disk: disk, now: now), watchesHealth
+        let disk = supportsQuarantine ? replication.summary.disk : DiskEvidence()
+        guard let report = peers.health.board.report(of: own, findings: findings, disk: disk, now: now),
+            supportsQuarantine
         else { return }
         // The others need it only for their status.
         let isForAll = !log.pace.isLarge || findings.contains { $0.evidence != nil }
@@ -103,7 +104,7 @@ extension ControlPlane {
     private mutating func advanceHeldDrops(_ call: inout ControlCall) {
         guard !peers.health.heldDrops.isEmpty else { return }
         let now = call.now.instant
-        if watchesHealth, hasThreeVoters, configuration.rules.sickPrimariesKeepReplicas,
+        if supportsQuarantine, hasThreeVoters, configuration.rules.sickPrimariesKeepReplicas,
             !log.table.hasEnded(log.nodeGeneration)
         {
             if isQuarantined { return }

@@ -4,6 +4,7 @@ import CacheNode
 /// keeps it open.
 final class ApplicationConnection {
     private struct Request {
+        var text: String
         var form: Answer.Form
         var sentAt: UInt64
         var then: (Answer?) -> Void
@@ -40,7 +41,7 @@ final class ApplicationConnection {
     /// Calls `then` in a later event, with nil if the connection was refused or has closed.
     func send(_ text: String, expecting form: Answer.Form, then: @escaping (Answer?) -> Void) {
         guard write(text) else { return world.after(Self.wakeNanoseconds) { then(nil) } }
-        requests.append(Request(form: form, sentAt: world.time, then: then))
+        requests.append(Request(text: text, form: form, sentAt: world.time, then: then))
         setTimer()
     }
 
@@ -78,7 +79,8 @@ final class ApplicationConnection {
             requests.removeFirst()
             if case .error(let text) = answer {
                 world.monitor.errors += 1
-                world.judgeFailure(.errorInFault, sentAt: request.sentAt, "\(machine.name) replied \(text)")
+                let failed = failed(request, timeoutMilliseconds: world.options.load.writeTimeoutMilliseconds)
+                world.judgeFailure(.errorInFault, failed, "\(machine.name) replied \(text) for \(failed.keys ?? [])")
             }
             world.after(Self.wakeNanoseconds) { request.then(answer) }
         }
@@ -89,6 +91,17 @@ final class ApplicationConnection {
         isOpen = false
         for request in requests { world.after(Self.wakeNanoseconds) { request.then(nil) } }
         requests = []
+    }
+
+    private func failed(_ request: Request, timeoutMilliseconds: UInt64?) -> FailedRequest {
+        let words = request.text.prefix { $0 != "\r\n" }.split(separator: " ").map(String.init)
+        let keys = words.first == "get" ? words.dropFirst() : words.dropFirst().prefix(1)
+        return FailedRequest(
+            sentAt: request.sentAt,
+            coordinator: machine,
+            keys: words.first == "flush_all" ? nil : Array(keys),
+            timeoutMilliseconds: timeoutMilliseconds
+        )
     }
 
     private func setTimer() {
@@ -106,12 +119,17 @@ final class ApplicationConnection {
                 world.fail("an application got no answer from \(machine.name) in 12 s")
             }
             world.log("client \(client.index) times out at \(machine.name)")
-            if oldest.form != .line, world.isCalm(since: oldest.sentAt),
+            let failed = failed(oldest, timeoutMilliseconds: timeoutNanoseconds / 1_000_000)
+            if oldest.form != .line, world.grant(.clientTimeout, to: failed) == nil,
                 world.applications?.mayWait(nanoseconds: timeoutNanoseconds) == true
             {
                 world.history.use(.refillWait)
             } else {
-                world.judgeFailure(.clientTimeout, sentAt: oldest.sentAt, "an application timed out at \(machine.name)")
+                world.judgeFailure(
+                    .clientTimeout,
+                    failed,
+                    "an application timed out at \(machine.name) for \(failed.keys ?? [])"
+                )
             }
             close()
         }

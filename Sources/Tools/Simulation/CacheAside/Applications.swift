@@ -66,8 +66,10 @@ final class Applications {
     /// Lets each thread end its operation. Fails if one cannot, or if a node still has a waiting read then.
     func finish() {
         isRunning = false
-        // Until then no stale row counts as a failure.
-        if isOn, onSince == nil, world.runningMembers.allSatisfy({ $0.control.clusterVersion >= .third }) {
+        // Until then no stale row counts as a failure. Settings change only while all members are alive.
+        if isOn, onSince == nil, !world.nodes.contains(where: \.isRetired),
+            world.runningMembers.allSatisfy({ $0.control.clusterVersion >= .third })
+        {
             world.fail("SETTINGS: cache-aside has not come on at all nodes and gateways")
         }
         let limit = 2 * World.clientPatienceMilliseconds

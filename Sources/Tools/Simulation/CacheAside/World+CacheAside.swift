@@ -4,9 +4,6 @@ import ClusterCore
 // What `Applications` need of the world, and the steps that use them.
 
 extension World {
-    /// After a cluster has settled, gateways need this long to follow.
-    private static let calmDelayNanoseconds: UInt64 = 300_000_000
-
     func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) { schedule(.application(body), after: nanoseconds) }
 
     func newApplicationClient(address: UInt64) -> Client {
@@ -25,7 +22,7 @@ extension World {
 
     /// Whether no fault or planned change has been under way since then.
     func isCalm(since start: UInt64) -> Bool {
-        !monitor.isDisturbed && monitor.impaired.isEmpty && monitor.calmSince + Self.calmDelayNanoseconds <= start
+        !monitor.isDisturbed && monitor.impaired.isEmpty && monitor.calmSince + FaultScope.aftermathNanoseconds <= start
             && network.isUsual && monitor.lateUntil.values.allSatisfy { $0 < start }
     }
 

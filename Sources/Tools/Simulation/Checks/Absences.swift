@@ -20,6 +20,11 @@ struct Absences {
         absences[key] = list + [absence]
     }
 
+    /// Forgets the misses since then. Refusals stay.
+    mutating func forgetMisses(since time: UInt64) {
+        absences = absences.mapValues { $0.filter { $0.isRefusal || $0.ended < time } }
+    }
+
     /// One that began after the first time and ended before the second.
     func find(_ key: String, after: UInt64, before: UInt64, isRefusal: Bool) -> Absence? {
         absences[key]?.first { $0.isRefusal == isRefusal && $0.invoked > after && $0.ended < before }

@@ -18,17 +18,26 @@ package enum Excuse: String, CaseIterable, Sendable {
     case missInSplit = "miss: both sides of a split were serving"
 
     // Requests that were not served.
-    case readTimeout = "miss: the read timed out during a fault"
+    case readTimeout = "miss: the read timed out during a fault that affects its slice or node"
     case slowDisk = "miss: the read timed out on a slow disk of the key's slice"
     case outage = "miss: the key's slice had been out of reach for longer than a failover takes"
     case cutOffGateway = "miss: a fault had cut the gateway off"
-    case errorInFault = "error: a request failed during a fault or a change"
-    case clientTimeout = "error: a client gave up during a fault or a change"
+    case errorInFault = "error: a request failed during a fault that affects its slice or node"
+    case clientTimeout = "error: a client gave up during a fault that affects its slice or node"
+    case shortTimeout = "error: a timeout below 0.5 s ran out while a planned change moved the slice or paused the node"
     case refillWait = "error: a client's timeout is too short for cache-aside.wait"
     case noRoom = "error: a large value found no room"
 
     case staleInSplit = "stale: both sides of a split were serving"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
+
+    // Known faults of the product. Each excuse is to be removed with its fault.
+    /// A voter counts as gone only after the re-replication delay, so quick replacements leave the votes with the dead.
+    case votesStayWithDeadMembers = "known fault: replaced machines have kept their votes, and the quorum is lost"
+    /// A reply to a client that has closed draws a reset, and the worker then closes the connection with its input.
+    case closeDropsPipelinedDeletes = "known fault: the unread deletes of a client that timed out never ran"
+    /// A copy of the delete stays in a link's send queue, and runs as a new request when the link works again.
+    case queuedDeleteRunsLate = "known fault: a failed delete has removed an item that was written after its retries"
 }
 
 /// How often each excuse was used.

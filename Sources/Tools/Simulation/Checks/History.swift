@@ -125,6 +125,9 @@ final class History {
         absences.note(Absences.Absence(invoked: command.invoked, ended: time, isRefusal: command.isWrite), of: key)
     }
 
+    /// The side that has served since then was discarded. What it lacked and did not write can return with the other side.
+    func discardMisses(since time: UInt64) { absences.forgetMisses(since: time) }
+
     /// Fails if the key was missing between the moment at which its value was there and a command that has found that value.
     ///
     /// - Parameter missedSince: if set, misses count instead of refusals, and this is when the value's write began.

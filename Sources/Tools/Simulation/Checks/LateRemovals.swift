@@ -47,6 +47,8 @@ struct LateRemovals {
     }
 
     func excuse(for hash: UInt64, storedAt: UInt64) -> Excuse? {
-        removals[hash].flatMap { storedAt <= max($0.retriedUntil, $0.arrivedAt) ? $0.excuse : nil }
+        guard let removal = removals[hash], storedAt <= max(removal.retriedUntil, removal.arrivedAt) else { return nil }
+        let isLate = removal.excuse == .failedDelete && storedAt > removal.retriedUntil
+        return isLate ? .queuedDeleteRunsLate : removal.excuse
     }
 }

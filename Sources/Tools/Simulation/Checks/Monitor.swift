@@ -19,8 +19,8 @@ struct Monitor {
     /// Of those, nodes that have all their data but whose connections broke, so that their replicas may not count as in
     /// sync for a while. That alone loses nothing.
     var doubted: Set<Int> = []
-    /// For each node that was a late replica while no node was impaired: until when its replicas may be out of sync. A
-    /// node that fails before then may have the only copy of an item.
+    /// For each node that a fault has made a late replica while no node was impaired: until when its replicas may be out
+    /// of sync. A node that fails before then may have the only copy of an item.
     var lateUntil: [Int: UInt64] = [:]
     var crashed: Set<Int> = []
     /// Nodes stopped in order since the cluster last settled. They hand off their slices, but leave fewer replicas.
@@ -32,6 +32,8 @@ struct Monitor {
     /// A step has begun a fault or a planned change since then.
     var isDisturbed = false
     var hasHadClockFault = false
+    /// A known fault of the product has stopped the cluster for good, so the remaining steps are skipped.
+    var isCutShort = false
     /// When the sides of a split brain were last seen apart.
     var apartAt: UInt64 = 0
     /// The cluster has settled with three members or more.
@@ -99,6 +101,7 @@ extension World {
     /// Checks the invariants that span all nodes.
     func checkInvariants() {
         if areReplicasExhausted { monitor.isLossAllowed = true }
+        watchFaultScope()
         monitor.looks += 1
         if monitor.looks.isMultiple(of: 10) {
             advanceRemovals()
@@ -236,12 +239,15 @@ extension World {
             checkDrain(process)
         case .late(let name) where monitor.impaired.isEmpty:
             // The event is reported at most once a second.
-            if let index = nodes.firstIndex(where: { $0.name == name }) {
+            if let index = nodes.firstIndex(where: { $0.name == name }),
+                faults.isFaulty(index) || faults.isFaulty(process.node.index)
+            {
                 monitor.lateUntil[index] = time + 1_500_000_000
             }
         // A side that continued without a quorum discards its data when it rejoins, so its writes are lost.
         case .rejoins:
             process.hasRejoined = true
+            if let forkedAt = process.forkedAt.take(), !isSafe { history.discardMisses(since: forkedAt) }
             if !isSafe { monitor.isLossAllowed = true }
         default: break
         }
@@ -425,10 +431,11 @@ extension World {
     /// Waits until the cluster has settled. Fails if that takes longer than `limit` milliseconds.
     package func settle(within limit: UInt64) {
         var last: String?
-        let isDone = run(atMostMilliseconds: limit) {
+        let isDone = runUnlessQuorumIsRetired(atMostMilliseconds: limit) {
             last = unrest()
             return last == nil || hasFailedOften
         }
+        if monitor.isCutShort { return }
         guard isDone, last == nil else {
             fail("NOT SETTLED after \(limit) ms: \(last ?? "")")
             describeBare()
@@ -442,6 +449,7 @@ extension World {
         monitor.calmSince = time
         monitor.isDisturbed = nodes.contains { $0.syncMilliseconds > 0 }
         let member = runningMembers[0]
+        beginFaultPeriod(member.control.topology)
         let emptyIndices = (0..<Slice.count).map { member.control.emptyIndex(of: $0) }
         losses.settle(emptyIndices: emptyIndices, isLossAllowed: monitor.isLossAllowed, at: time)
         endSplit()

@@ -9,6 +9,8 @@ import PeerProtocol
 extension World {
     /// No fault that is shorter counts as an outage.
     private static let outageNanosecondsMin: UInt64 = 3_000_000_000
+    /// A lone planned change must not hold up a request for so long.
+    private static let handoffMillisecondsMax: UInt64 = 500
 
     /// The hash under which the nodes store a key.
     func hash(of key: String) -> UInt64 {
@@ -21,7 +23,14 @@ extension World {
 
     /// A read has missed, or a write has found its key missing.
     func judgeMiss(of key: String, _ expectation: History.Expectation, _ command: Command, at process: Process?) {
-        let unserved = command.isWrite ? nil : unservedExcuse(for: key, command, at: process)
+        // A read that touches its item has the timeout of a write.
+        let request = FailedRequest(
+            sentAt: command.invoked,
+            coordinator: process?.node,
+            keys: [key],
+            timeoutMilliseconds: command.prolonged == nil ? nil : options.load.writeTimeoutMilliseconds
+        )
+        let unserved = command.isWrite ? nil : unservedExcuse(for: key, request, at: process)
         if unserved != nil {
             monitor.errors += 1
         } else if !monitor.isLogLost {
@@ -39,7 +48,7 @@ extension World {
             fail(
                 "\(key) was acknowledged, should have survived, and is missing: stored at \(History.milliseconds(storedAt)),"
                     + " \(command.kind) through \(process?.node.name ?? "nobody") in \(History.span(command.invoked, time));"
-                    + " \(whereabouts(of: key)); \(isCalm(since: command.invoked) ? "calm" : "during a fault")"
+                    + " \(whereabouts(of: key)); \(circumstances(of: request))"
             )
         }
     }
@@ -65,21 +74,21 @@ extension World {
     }
 
     /// Why a read may have been answered with a miss without a look at its item.
-    private func unservedExcuse(for key: String, _ command: Command, at process: Process?) -> Excuse? {
-        let slice = Slice.index(of: hash(of: key))
-        if hasDiskTimedOut(slice, since: command.invoked) { return .slowDisk }
-        if isCalm(since: command.invoked) { return nil }
-        if let gateway = process?.gateway, gateway.follower.topology.isCutOff || gateway.cutOffUntil >= command.invoked
-        {
-            return .cutOffGateway
+    private func unservedExcuse(for key: String, _ request: FailedRequest, at process: Process?) -> Excuse? {
+        let (slice, start) = (Slice.index(of: hash(of: key)), request.sentAt)
+        if hasDiskTimedOut(slice, since: start) { return .slowDisk }
+        if isCalm(since: start) { return nil }
+        if let gateway = process?.gateway, gateway.follower.topology.isCutOff || gateway.cutOffUntil >= start {
+            return grant(.cutOffGateway, to: request)
         }
-        if let process, isInOutage(slice, at: process, since: command.invoked) { return .outage }
-        // A read that touches its item has the timeout of a write.
-        let timeout = command.prolonged == nil ? nil : options.load.writeTimeoutMilliseconds
-        let deadline = min(timeout ?? .max, DataPlaneConfiguration().requestBehindMilliseconds)
-        // By the fastest clock, which a long turn may have read before the request came.
-        let waited = time - command.invoked + options.load.turnMillisecondsMax * 1_000_000
-        return waited >= deadline * 900_000 ? .readTimeout : nil
+        if let process, isInOutage(slice, at: process, since: start) { return grant(.outage, to: request) }
+        let deadline = min(request.timeoutMilliseconds ?? .max, DataPlaneConfiguration().requestBehindMilliseconds)
+        return hasWaited(milliseconds: deadline, since: start) ? grant(.readTimeout, to: request) : nil
+    }
+
+    /// By the fastest clock, which a long turn may have read before the request came.
+    private func hasWaited(milliseconds: UInt64, since start: UInt64) -> Bool {
+        time - start + options.load.turnMillisecondsMax * 1_000_000 >= milliseconds * 900_000
     }
 
     /// Whether a coordinator fails the slice's requests at once, and the faults have lasted long enough for that.
@@ -131,10 +140,30 @@ extension World {
 
     // MARK: - Errors
 
-    /// A request has failed, or its client has given up. That fails the run in a calm period.
-    func judgeFailure(_ excuse: Excuse, sentAt: UInt64, _ text: @autoclosure () -> String) {
-        guard isCalm(since: sentAt) else { return history.use(excuse) }
-        fail("CALM: \(text()) in \(History.span(sentAt, time)), without a fault")
+    /// A request has failed, or its client has given up. That fails the run unless a fault has affected the request.
+    func judgeFailure(_ excuse: Excuse, _ request: FailedRequest, _ text: @autoclosure () -> String) {
+        if let granted = grant(excuse, to: request) { return history.use(granted) }
+        fail("NO CAUSE: \(text()) in \(History.span(request.sentAt, time)); \(circumstances(of: request))")
+    }
+
+    /// Returns the excuse if a fault has affected the request. A lone planned change excuses only a short timeout.
+    func grant(_ excuse: Excuse, to request: FailedRequest) -> Excuse? {
+        switch cause(of: request) {
+        case .nothing: return nil
+        case .fault: return excuse
+        case .loneChange:
+            guard let timeout = request.timeoutMilliseconds, timeout < Self.handoffMillisecondsMax else { return nil }
+            return hasWaited(milliseconds: timeout, since: request.sentAt) ? .shortTimeout : nil
+        }
+    }
+
+    /// What was under way during a request, for the message of a failure.
+    private func circumstances(of request: FailedRequest) -> String {
+        switch cause(of: request) {
+        case .nothing: isCalm(since: request.sentAt) ? "calm" : "unaffected (\(faults.summary))"
+        case .loneChange: "P4 allows no errors during a planned change (\(faults.summary))"
+        case .fault: "during a fault (\(faults.summary))"
+        }
     }
 
     // MARK: - Late removals

@@ -75,7 +75,7 @@ extension World {
                 return missed(list: key, command, client)
             }
             history.readList(key, Self.appended(value.text, of: key), command, at: time)
-        case .race(let race): judge(race: race, answer, command)
+        case .race(let race): judge(race: race, answer, command, at: client.process)
         case .metaGet(let key):
             guard case .meta(_, let text) = answer else { return }
             read(key, text, command, client)
@@ -97,7 +97,8 @@ extension World {
         if text.hasPrefix("SERVER_ERROR out of memory"), history.refuseLarge(command, at: time) {
             history.use(.noRoom)
         } else {
-            judgeFailure(.errorInFault, sentAt: command.invoked, description)
+            let timeout = options.load.writeTimeoutMilliseconds
+            judgeFailure(.errorInFault, command.failed(at: client.process, timeoutMilliseconds: timeout), description)
         }
     }
 

@@ -10,6 +10,7 @@ extension World {
 
     /// A node goes on without a quorum. If it has been running and connected all along, it has missed nothing.
     func noteFork(at process: Process) {
+        process.forkedAt = time
         if !isSafe, monitor.impaired.contains(process.node.index) || !network.isUsual { beginSplit() }
     }
 

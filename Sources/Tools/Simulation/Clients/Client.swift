@@ -26,6 +26,8 @@ final class Client {
     var lastAnswer: Answer?
     var sentAt: UInt64 = 0
     var heardAt: UInt64 = 0
+    /// Whether it last sent one of the pipelines of `Load.pipelineCountMax`.
+    var hasLongPipeline = false
     /// Whether this only holds the input left in a connection that its client has closed.
     var isClosed = false
     /// The latest results of `gets`: key, unique, and the write that was seen.
@@ -91,7 +93,9 @@ extension World {
     func turn(_ client: Client) {
         timeOut(client)
         if !client.inFlight.isEmpty {
-            if time - client.sentAt > Self.clientPatienceMilliseconds * 1_000_000 {
+            // In a fault, each request of a long pipeline can wait for a deadline of its own.
+            let waitsSince = client.hasLongPipeline ? max(client.sentAt, client.heardAt) : client.sentAt
+            if time - waitsSince > Self.clientPatienceMilliseconds * 1_000_000 {
                 log("client \(client.index) gives up on \(client.process?.node.name ?? "nobody")")
                 // A paused node is excused, because it replies when it resumes.
                 let patience = Self.clientPatienceMilliseconds * 1_000_000
@@ -156,9 +160,15 @@ extension World {
 
     private func send(_ client: Client, _ process: Process) {
         var text = ""
-        let count = Int.random(in: 0..<4, using: &client.random) == 0 ? Int.random(in: 2...5, using: &client.random) : 1
+        var count = Int.random(in: 0..<4, using: &client.random) == 0 ? Int.random(in: 2...5, using: &client.random) : 1
+        var deletes = false
+        client.hasLongPipeline = false
+        if let countMax = options.load.pipelineCountMax, Int.random(in: 0..<50, using: &client.random) == 0 {
+            (count, client.hasLongPipeline) = (Int.random(in: 1...countMax, using: &client.random), true)
+            deletes = Bool.random(using: &client.random) && !areWritesStopped && client.index >= options.load.readers
+        }
         for _ in 0..<count {
-            let (command, line) = nextCommand(client)
+            let (command, line) = deletes ? nextDelete(client) : nextCommand(client)
             client.inFlight.append(command)
             text += line
         }
@@ -166,6 +176,12 @@ extension World {
         client.input += Array(text.utf8)
         client.sentAt = time
         queue.schedule(.clientInput(client, life: client.life), at: time + 1000)
+    }
+
+    private func nextDelete(_ client: Client, of key: Int? = nil) -> (Command, String) {
+        let key = key ?? Int.random(in: 0..<options.load.registerKeys, using: &client.random)
+        let write = history.beginDelete(key, at: time)
+        return (Command(kind: .delete(key, write: write), invoked: time), "delete \(registers[key])\r\n")
     }
 
     private func nextCommand(_ client: Client) -> (Command, String) {
@@ -206,9 +222,7 @@ extension World {
             let isLarge = padding > options.load.valueBytesMax
             let (write, text) = history.beginStore(key, at: time, paddingBytes: padding, isLarge: isLarge)
             return (command(.set(key, write: write)), "set \(registers[key]) 0 0 \(text.utf8.count)\r\n\(text)\r\n")
-        case 68..<74:
-            let write = history.beginDelete(key, at: time)
-            return (command(.delete(key, write: write)), "delete \(registers[key])\r\n")
+        case 68..<74: return nextDelete(client, of: key)
         case 74..<79: return (command(.gets(key)), "gets \(registers[key])\r\n")
         case 79..<84:
             guard let unique = client.uniques.popLast() else {
@@ -308,13 +322,16 @@ extension World {
         guard let session = client.session, let process = client.process else { return }
         if !session.output.isEmpty {
             if areAnswersOutdated(process) {
-                judgeFailure(.errorInFault, sentAt: client.sentAt, "\(process.node.name) closed a connection")
+                // The iteration may have used the read permit of any slice.
+                let hasUsedPermit = process.threads.contains { $0.turn.permittedUntil != .distantFuture }
+                let request = FailedRequest(sentAt: time, coordinator: process.node, keys: hasUsedPermit ? nil : [])
+                judgeFailure(.errorInFault, request, "\(process.node.name) closed a connection")
                 client.lose(in: self)
                 process.clients.removeAll { $0 === client }
                 return
             }
             let sent = session.output.array()
-            if !client.isClosed { client.output += sent }
+            if !client.isClosed { client.output += sent } else if !client.input.isEmpty { drawReset(client, process) }
             client.heardAt = time
             session.output.removeAll()
             process.workers[client.thread - 1].plane.reclaim(session, sentBytes: sent.count)

@@ -37,6 +37,24 @@ struct Command {
         }
     }
 
+    /// Its keys by the names that `History` uses; nil if it concerns all.
+    private var keys: [String]? {
+        switch kind {
+        case .get(let keys): keys.map { "r\($0)" }
+        case .gets(let key), .set(let key, _), .compareAndSet(let key, _, _, _), .add(let key, _), .replace(let key, _),
+            .touch(let key), .delete(let key, _), .metaGet(let key):
+            ["r\(key)"]
+        case .makeCounter(let key, _), .increment(let key, _): ["c\(key)"]
+        case .makeList(let key, _), .append(let key, _), .readList(let key): ["l\(key)"]
+        case .race(let race): ["w\(race)"]
+        case .flushAll: nil
+        }
+    }
+
+    func failed(at process: Process?, timeoutMilliseconds: UInt64?) -> FailedRequest {
+        FailedRequest(sentAt: invoked, coordinator: process?.node, keys: keys, timeoutMilliseconds: timeoutMilliseconds)
+    }
+
     /// The key and the number of the value that it stores in a register.
     var storedValue: (key: Int, number: Int)? {
         switch kind {

@@ -1,3 +1,6 @@
+import CacheNode
+import CacheStore
+
 // Clients that store many new items as fast as the nodes take them, and read them all back.
 
 struct BurstItem {
@@ -21,6 +24,20 @@ extension World {
         }
         log("a burst of \(count) items took \((time - began) / 1_000_000) ms")
         if failed > 0 { fail("\(failed) of \(count) writes of a burst have failed") }
+    }
+
+    /// Stores bursts until the fullest store uses that share of its memory, or one has evicted.
+    func fill(percent: Int) {
+        let (valueBytes, memoryBytes) = (8000, options.load.memoryBytes)
+        func hasRoom(_ process: Process) -> Bool {
+            let store = process.shards.storeStatistics()
+            return store.memoryUsedBytes * 100 < memoryBytes * percent && store.evictions == 0
+        }
+        // Values that compress well might never fill it.
+        let countMax = burstItems.count + runningMembers.count * memoryBytes / valueBytes
+        while burstItems.count < countMax, runningMembers.allSatisfy(hasRoom), failures.isEmpty {
+            burst(count: Self.burstConnectionCount, valueBytes: valueBytes)
+        }
     }
 
     /// Fails unless every item of the bursts is read with its value. Nothing excuses a miss.

@@ -29,7 +29,7 @@ extension World {
         monitor.errors += 1
         judgeFailure(
             .clientTimeout,
-            sentAt: client.sentAt,
+            client.inFlight[0].failed(at: process, timeoutMilliseconds: timeout),
             "\(client.inFlight[0].kind) timed out at \(process.node.name)"
         )
         for command in client.inFlight { history.abandon(command, at: time) }
@@ -48,5 +48,17 @@ extension World {
         process.clients.removeAll { $0 === client }
         process.clients.append(remnant)
         schedule(.clientInput(remnant, life: remnant.life), after: 1000)
+    }
+
+    /// A reply has gone to a client that has closed. Its kernel responds with a reset, at which a worker closes the
+    /// connection and discards the input that it has not taken.
+    func drawReset(_ remnant: Client, _ process: Process) {
+        after(2 * network.delay(using: &random)) { [unowned self] in
+            guard remnant.process === process, !process.isPaused, !remnant.input.isEmpty else { return }
+            log("the connection of client \(remnant.index) is reset with \(remnant.input.count) unread bytes")
+            batch.noteUnread(remnant.input)
+            remnant.disconnect()
+            finishTurn(process, process.threads[remnant.thread])
+        }
     }
 }

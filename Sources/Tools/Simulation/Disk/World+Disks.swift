@@ -42,6 +42,7 @@ extension World {
     func breakDisk(_ index: Int, _ fault: DiskFault, milliseconds: UInt64) {
         guard let disk = nodes[index].disk else { return }
         log("the disk of \(nodes[index].name) has \(fault) for \(milliseconds) ms")
+        faults.noteFault(of: .node(index))
         disk.begin(fault, at: time, until: time + milliseconds * 1_000_000)
     }
 
@@ -76,13 +77,22 @@ extension World {
             && nodes.contains { $0.disk.map { $0.hasTrouble(since: start) || $0.has(.slowWrites, at: start) } == true }
     }
 
-    /// Whether a node's disk has just had a fault of that kind, and most disks do not have one.
+    /// Whether a node's disk has just had a fault of that kind. It is slow only beside a majority that is not.
     func hasSickDisk(_ index: Int, _ cause: SickEvidence.Cause) -> Bool {
-        guard cause == .slowDisk || cause == .failingDisk else { return false }
-        let faults: [DiskFault] = cause == .slowDisk ? [.stall, .slowWrites] : [.readErrors, .writeErrors]
-        let start = time - min(time, 3_000_000_000)
-        let count = nodes.count { node in faults.contains { node.disk?.has($0, at: time) == true } }
-        return faults.contains { nodes[index].disk?.has($0, at: start) == true } && 2 * count < nodes.count
+        func has(_ faults: [DiskFault], _ node: SimulatedNode, at time: UInt64) -> Bool {
+            faults.contains { node.disk?.has($0, at: time) == true }
+        }
+        let (node, start) = (nodes[index], time - min(time, 3_000_000_000))
+        switch cause {
+        case .failingDisk:
+            // Errors show at each disk's next request, so one of several can look like the only one. Damaged records
+            // show at any later time.
+            return has([.readErrors, .writeErrors], node, at: start) || node.disk?.contents.isDamaged == true
+        case .slowDisk:
+            let faults: [DiskFault] = [.stall, .slowWrites]
+            return has(faults, node, at: start) && 2 * nodes.count { has(faults, $0, at: time) } < nodes.count
+        default: return false
+        }
     }
 
     func run(_ race: DiskRace) {

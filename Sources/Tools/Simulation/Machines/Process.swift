@@ -161,6 +161,8 @@ final class Process {
     /// See `KeptMemory.hashes`.
     var checkpointHashes: Set<UInt64> = []
     var hasHadLease = false
+    /// When it last went on without a quorum, unless it has discarded that side since.
+    var forkedAt: UInt64?
     /// Whether it has discarded its side of a split.
     var hasRejoined = false
     /// When its disk has finished all syncs that were asked for.
@@ -262,8 +264,10 @@ final class SimulatedNode {
         case member
         /// A clone that is seeded only with these other clones.
         case outsider(seeds: [Int])
-        /// Never starts again.
+        /// A clone or a machine of a second cluster that never starts again.
         case removed
+        /// A former member that never starts again.
+        case retired
     }
 
     let index: Int
@@ -312,6 +316,7 @@ final class SimulatedNode {
 
     var id: NodeID { directory.id }
     var isMember: Bool { if case .member = role { true } else { false } }
+    var isRetired: Bool { if case .retired = role { true } else { false } }
 
     func instant(at time: UInt64) -> Instant { clock.instant(at: time) }
 

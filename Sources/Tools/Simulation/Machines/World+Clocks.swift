@@ -5,12 +5,14 @@ extension World {
     package func setClock(_ index: Int, errorMilliseconds: Int64) {
         log("the wall clock of \(nodes[index].name) is off by \(errorMilliseconds) ms")
         nodes[index].clock.setError(milliseconds: errorMilliseconds, at: time)
+        faults.noteFault(of: .node(index))
         monitor.hasHadClockFault = true
     }
 
     package func slewClock(_ index: Int, thousandths: Int64) {
         log("the clocks of \(nodes[index].name) are slewed by \(thousandths) thousandths")
         nodes[index].clock.slew(thousandths: thousandths, at: time)
+        faults.noteFault(of: .node(index))
         monitor.hasHadClockFault = true
     }
 

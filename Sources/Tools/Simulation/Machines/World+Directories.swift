@@ -55,7 +55,7 @@ extension World {
 
     /// Ends the machines of `cloneApart` and `addCluster` for good.
     package func removeClones() {
-        for node in nodes where !node.isMember {
+        for node in nodes where !node.isMember && !node.isRetired {
             node.role = .removed
             if let process = node.process { end(process, isOrderly: true) }
         }
@@ -83,6 +83,7 @@ extension World {
     package func slowDisk(_ index: Int, milliseconds: UInt64) {
         log("syncs of \(nodes[index].name) take \(milliseconds) ms")
         nodes[index].syncMilliseconds = milliseconds
+        faults.noteFault(of: .node(index))
     }
 
     /// Schedules the end of a sync. A process syncs one write after the other.

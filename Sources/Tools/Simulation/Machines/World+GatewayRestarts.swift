@@ -14,6 +14,7 @@ struct GatewayHandoff {
 extension World {
     /// Kills all gateways, and starts them again.
     func restartGateways() {
+        faults.noteFault(of: .gateways)
         for process in gatewayMachines.compactMap(\.process) { end(process, isOrderly: true) }
         startGateways()
     }
@@ -35,6 +36,7 @@ extension World {
         for process in gatewayMachines.compactMap(\.process) {
             guard let gateway = process.gateway, !gateway.lifecycle.isEnding else { continue }
             log("\(process.node.name) is told to \(verb)")
+            faults.noteChange(of: .gateways)
             var actions: [GatewayLifecycle.Action] = []
             begin(gateway, process.node.instant(at: time), &actions)
             carryOut(actions, gateway, process)

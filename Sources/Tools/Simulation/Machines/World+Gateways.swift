@@ -118,6 +118,7 @@ extension World {
     func pauseGateways(milliseconds: UInt64) {
         let paused = gatewayMachines.compactMap(\.process)
         log("the gateways are paused")
+        faults.noteFault(of: .gateways)
         for process in paused { (process.isPaused, process.pausedAt) = (true, time) }
         run(milliseconds: milliseconds)
         for process in paused { resume(process) }
@@ -126,6 +127,7 @@ extension World {
     /// Runs for that long while no topology reaches a gateway. Other traffic is not affected.
     func delayFeeds(milliseconds: UInt64) {
         log("topologies are late for \(milliseconds) ms")
+        faults.noteFault(of: .gateways)
         network.feedsResumeAt = time + milliseconds * 1_000_000
         run(milliseconds: milliseconds)
     }

@@ -17,6 +17,7 @@ extension World {
         let node = nodes[index]
         if node.process?.isAlive == true { return }
         if case .removed = node.role { return }
+        if node.isRetired { return }
         guard node.directory.version <= node.program else {
             log("\(node.name) cannot start: its directory is of cluster version \(node.directory.version)")
             return
@@ -53,7 +54,6 @@ extension World {
         configuration.newestVersion = node.program
         if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
-        configuration.watchesHealth = options.load.hasQuarantine
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices
         var membership = MembershipConfiguration()
@@ -129,6 +129,7 @@ extension World {
         node.process = process
         log("\(node.name) starts in generation \(generation)")
         monitor.isDisturbed = true
+        if node.isMember { faults.noteChange(of: .node(index)) }
         if let disk { startDisk(disk.driver, in: process) }
         adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
@@ -167,6 +168,7 @@ extension World {
         if !isSafe, network.isSplit { monitor.isLossAllowed = true }
         monitor.crashed.insert(index)
         if isPowerLoss {
+            faults.noteFault(of: .machine(index))
             process.lostPowerAt = time
             nodes[index].directory.logDisk.losePower()
         }
@@ -191,6 +193,7 @@ extension World {
     /// Marks a node as impaired: its data may be lost or out of sync. A node that was stopped and is running again no
     /// longer counts as having handed off its slices.
     func hurt(_ index: Int) {
+        faults.noteFault(of: .node(index))
         monitor.impaired.insert(index)
         monitor.doubted.remove(index)
         if isAlive(index) { monitor.stopped.remove(index) }
@@ -199,6 +202,7 @@ extension World {
     /// Marks a node's data as intact but possibly out of sync. If both sides may serve, their merge can lose some.
     private func doubt(_ index: Int) {
         guard isSafe else { return hurt(index) }
+        faults.noteFault(of: .node(index))
         if monitor.impaired.insert(index).inserted { monitor.doubted.insert(index) }
     }
 
@@ -275,7 +279,10 @@ extension World {
             }
         }
         // If both sides keep serving, one of them will discard its data when it rejoins.
-        for index in !isSafe ? left + right : left.count < right.count ? left : right { hurt(index) }
+        for index in !isSafe ? left + right : left.count < right.count ? left : right {
+            hurt(index)
+            faults.noteFault(of: .machine(index))
+        }
     }
 
     /// Cuts one direction.
@@ -284,7 +291,10 @@ extension World {
         network.block(from, to)
         // Without a third node to see that both are alive, this is a partition.
         let isSplit = !runningMembers.contains { $0.node.index != from && $0.node.index != to }
-        for index in [from, to] { if isSplit { hurt(index) } else { doubt(index) } }
+        for index in [from, to] {
+            if isSplit { hurt(index) } else { doubt(index) }
+            faults.noteFault(of: .machine(index))
+        }
     }
 
     /// From now on, that many thousandths of all UDP and TCP packets are lost.
@@ -301,6 +311,7 @@ extension World {
         log("the network delays by up to \(milliseconds) ms")
         network.delayMicroseconds = 1000...(milliseconds * 1000)
         network.duplicateThousandths = 100
+        faults.noteFault(of: .everything)
     }
 
     package func heal() {
@@ -319,8 +330,10 @@ extension World {
     package func resetConnections(_ left: Int, _ right: Int) {
         log("connections between \(nodes[left].name) and \(nodes[right].name) are reset")
         // Their replicas of each other's slices are out of sync until they have resynced.
-        doubt(left)
-        doubt(right)
+        for index in [left, right] {
+            doubt(index)
+            faults.noteFault(of: .machine(index))
+        }
         for connection in connections {
             let opener = connection.opener.node.index
             guard (opener == left && connection.target == right) || (opener == right && connection.target == left)
@@ -342,6 +355,7 @@ extension World {
             monitor.refusals.append(refusal.description)
         } else {
             log("\(nodes[index].name) is told: \(order)")
+            faults.noteChange(of: .node(index))
         }
         finishTurn(process, thread)
     }

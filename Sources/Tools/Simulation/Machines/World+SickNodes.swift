@@ -9,6 +9,13 @@ package enum Sickness: String, CaseIterable, Sendable {
     case stutter
     /// One in twenty packets to it is lost.
     case packetLoss
+    /// Its network port is down for about a second, again and again.
+    case flappingPort
+    /// Every packet to and from it takes 150 ms. That looks like a distant zone, and is no reason for a quarantine.
+    case constantDelay
+
+    /// The cluster finds these, and quarantines the node.
+    static let quarantined: [Sickness] = [.largePackets, .stutter, .packetLoss]
 }
 
 /// The machines that are sick until the next `heal`.
@@ -17,10 +24,15 @@ struct SickMachines {
     private static let lossOneIn = 20
     /// The next packet of the connection reveals a loss, or else the retransmission timer does.
     private static let repairNanoseconds: ClosedRange<UInt64> = 5_000_000...200_000_000
+    private static let delayNanoseconds: UInt64 = 150_000_000
 
-    /// Both are looked up only.
+    /// These three are looked up only.
     private var present: [Int: Sickness] = [:]
+    private var unplugged: Set<Int> = []
+    /// The machines that have given a reason for a quarantine.
     private(set) var everSick: Set<Int> = []
+    /// A recurring sickness ends when this count of `heal` changes.
+    private(set) var healCount = 0
 
     var isEmpty: Bool { present.isEmpty }
 
@@ -28,10 +40,26 @@ struct SickMachines {
 
     mutating func add(_ index: Int, _ sickness: Sickness) {
         present[index] = sickness
-        everSick.insert(index)
+        if sickness != .constantDelay { everSick.insert(index) }
     }
 
-    mutating func heal() { present = [:] }
+    mutating func heal() { (present, unplugged, healCount) = ([:], [], healCount + 1) }
+
+    mutating func setPort(of index: Int, isUp: Bool) {
+        if isUp { unplugged.remove(index) } else { unplugged.insert(index) }
+    }
+
+    var hasPortDown: Bool { !unplugged.isEmpty }
+
+    func isPortDown(between source: Int, _ target: Int) -> Bool {
+        hasPortDown && source != target && (unplugged.contains(source) || unplugged.contains(target))
+    }
+
+    /// The time that every packet takes beyond the usual, in nanoseconds.
+    func latency(_ source: Int, _ target: Int) -> UInt64 {
+        source != target && (self[source] == .constantDelay || self[target] == .constantDelay)
+            ? Self.delayNanoseconds : 0
+    }
 
     func loses(bytes: Int = .max, _ source: Int, _ target: Int) -> Bool {
         bytes > Self.packetBytesMax && source != target
@@ -49,15 +77,39 @@ extension World {
     func sicken(_ index: Int, _ sickness: Sickness) {
         log("\(nodes[index].name) is sick: \(sickness)")
         hurt(index)
+        faults.noteFault(of: .machine(index))
         network.sick.add(index, sickness)
         if sickness == .stutter { stutter(index) }
+        if sickness == .flappingPort { flap(index) }
+    }
+
+    /// Runs `body` after so many milliseconds, unless the machines have been healed by then.
+    private func whileSick(after milliseconds: UInt64, _ body: @escaping () -> Void) {
+        let count = network.sick.healCount
+        after(milliseconds * 1_000_000) { [unowned self] in if network.sick.healCount == count { body() } }
     }
 
     private func stutter(_ index: Int) {
-        guard network.sick[index] == .stutter else { return }
-        pause(index)
-        schedule(.application({ [unowned self] in resume(index) }), after: 400_000_000)
-        schedule(.application({ [unowned self] in stutter(index) }), after: 450_000_000)
+        // A pause by another step lasts until that step's `resume`.
+        if let process = nodes[index].process, !process.isPaused {
+            pause(index)
+            let began = time
+            after(400_000_000) { [unowned self] in if process.isPaused, process.pausedAt == began { resume(process) } }
+        }
+        whileSick(after: 450) { [unowned self] in stutter(index) }
+    }
+
+    private func flap(_ index: Int) {
+        log("the port of \(nodes[index].name) is down")
+        network.sick.setPort(of: index, isUp: false)
+        // As in a partition, both sides may go on serving.
+        for other in isSafe ? [index] : members.map(\.index) { hurt(other) }
+        whileSick(after: UInt64.random(in: 300...1500, using: &random)) { [unowned self] in
+            log("the port of \(nodes[index].name) is up")
+            network.sick.setPort(of: index, isUp: true)
+            release()
+            whileSick(after: UInt64.random(in: 500...3000, using: &random)) { [unowned self] in flap(index) }
+        }
     }
 
     private var healthyMembers: [Process] { runningMembers.filter { network.sick[$0.node.index] == nil } }
@@ -82,9 +134,11 @@ extension World {
         checkReadTimes(limit)
     }
 
-    /// A member has applied a quarantine.
+    /// A member has applied a quarantine. Only the leader does so at once; others may replay it long after its cause.
     func checkQuarantine(of name: String, _ evidence: SickEvidence, at process: Process) {
-        guard let index = nodes.firstIndex(where: { $0.name == name }) else { return }
+        guard process.control.isLogLeader, let index = nodes.firstIndex(where: { $0.name == name }) else { return }
+        // It counts as a failure, also if only its disk is sick.
+        hurt(index)
         if !network.sick.everSick.contains(index), !hasSickDisk(index, evidence.cause) {
             fail("WRONG QUARANTINE: \(name) is not sick, but \(evidence)")
         } else if options.replicas == 0, process.control.replicas == 0 {

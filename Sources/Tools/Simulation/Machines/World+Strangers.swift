@@ -41,7 +41,7 @@ extension World {
     func checkCluster(of topology: Topology, at process: Process) {
         let other = nodes.first { node in
             // A clone has the id of a member.
-            !node.isMember
+            !node.isMember && !node.isRetired
                 && topology.peers.contains {
                     node.isStranger ? $0.nodeGeneration.node == node.id : $0.cluster == node.endpoint
                 }

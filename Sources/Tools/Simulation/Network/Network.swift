@@ -25,17 +25,20 @@ struct Network {
     }
 
     func isBlocked(_ from: Int, _ to: Int) -> Bool {
-        !blocked.isEmpty && blocked.contains(Path(from: from, to: to))
+        (!blocked.isEmpty && blocked.contains(Path(from: from, to: to))) || sick.isPortDown(between: from, to)
     }
 
-    var isSplit: Bool { !blocked.isEmpty }
+    var isSplit: Bool { !blocked.isEmpty || sick.hasPortDown }
+
+    /// Whether all paths lose or delay more than usual.
+    var isDegraded: Bool {
+        let usual = Network()
+        return linkLossThousandths > 0 || lossThousandths > usual.lossThousandths
+            || delayMicroseconds != usual.delayMicroseconds || slowOneIn != usual.slowOneIn
+    }
 
     /// Whether it has no fault, and only the usual losses and delays.
-    var isUsual: Bool {
-        let usual = Network()
-        return !isSplit && sick.isEmpty && linkLossThousandths == 0 && lossThousandths <= usual.lossThousandths
-            && delayMicroseconds == usual.delayMicroseconds && slowOneIn == usual.slowOneIn
-    }
+    var isUsual: Bool { !isSplit && sick.isEmpty && !isDegraded }
 
     mutating func block(_ from: Int, _ to: Int) {
         if from != to { blocked.insert(Path(from: from, to: to)) }

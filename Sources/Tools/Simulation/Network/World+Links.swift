@@ -44,7 +44,8 @@ extension World {
             thread.rules.called(peer, as: connection.id, now: now)
             thread.links[connection.id] = connection
             let lost = network.retransmissionDelay(first: 1_000_000_000, using: &random)
-            schedule(.called(connection), after: network.delay(using: &random) + lost)
+            let latency = network.sick.latency(process.node.index, target)
+            schedule(.called(connection), after: network.delay(using: &random) + latency + lost)
         }
     }
 
@@ -193,7 +194,8 @@ extension World {
     private func deliver(_ bytes: [UInt8], _ connection: Connection, toOpener: Bool, after extraDelay: UInt64) {
         var lost = network.retransmissionDelay(using: &random)
         lost += network.sick.delay(to: toOpener ? connection.opener.node.index : connection.target, using: &random)
-        let delay = network.delay(using: &random) + extraDelay + lost + feedDelay(of: bytes)
+        let latency = network.sick.latency(connection.opener.node.index, connection.target)
+        let delay = network.delay(using: &random) + latency + extraDelay + lost + feedDelay(of: bytes)
         if toOpener {
             let at = max(connection.atOpener.lastArrival + 1, time + delay)
             connection.atOpener.lastArrival = at

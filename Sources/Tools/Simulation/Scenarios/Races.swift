@@ -29,14 +29,15 @@ extension World {
     }
 
     /// Checks the reply to a racing client.
-    func judge(race: Int, _ answer: Answer, _ command: Command) {
+    func judge(race: Int, _ answer: Answer, _ command: Command, at process: Process?) {
         guard case .meta(let flags, _) = answer else {
             races[race, default: Race()].isUnclear = true
             return
         }
         // No node served the key for as long as a request waits.
         if flags.first == "EN" {
-            judgeFailure(.readTimeout, sentAt: command.invoked, "w\(race) was not created")
+            let request = command.failed(at: process, timeoutMilliseconds: options.load.writeTimeoutMilliseconds)
+            judgeFailure(.readTimeout, request, "w\(race) was not created")
             races[race, default: Race()].isUnclear = true
             return
         }

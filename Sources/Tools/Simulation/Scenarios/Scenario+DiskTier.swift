@@ -112,12 +112,12 @@ extension Scenario {
         onDisk(
             "a failing disk is quarantined",
             [.breakDisk(.writeErrors, 6000, [1]), .awaitQuarantine(6000, [1]), .run(2000)]
-        ) { ($0.clients, $0.load.hasQuarantine) = (6, true) },
+        ) { $0.clients = 6 },
         onDisk(
             "a slow disk is quarantined once the others are fast",
             [.breakDisk(.slowWrites, 5000, [0, 2]), .breakDisk(.slowWrites, 12_000, [1]), .run(5000)]
                 + [.awaitQuarantine(1, []), .awaitQuarantine(7000, [1])]
-        ) { ($0.clients, $0.load.hasQuarantine) = (6, true) },
+        ) { $0.clients = 6 },
         onDisk("a stalled disk stops nobody", [.diskRace(.stall), .expectFenced([])]),
         beyondMemory(
             "a crashed node reuses its disk",

@@ -4,7 +4,7 @@ import ClusterCore
 
 extension Scenario {
     /// The options of a small cluster whose log n1 leads.
-    static let sickCluster = "quarantine=true orderedIDs=true values=3000 pauses=60"
+    static let sickCluster = "orderedIDs=true values=3000 pauses=60"
 
     /// Steps after which a sick node costs the others nothing.
     static func quarantine(_ node: String, _ sickness: Sickness) -> String {
@@ -30,21 +30,4 @@ extension Scenario {
             quarantine("n4", .packetLoss) + "; crash n2; awaitQuarantine 3000"
         ),
     ]
-
-    /// One schedule in five without disks looks for sick nodes through all its faults. Half of those end with one, and
-    /// perhaps with a further fault during its quarantine.
-    mutating func drawSickNode(seed: UInt64, members: [Int]) {
-        var random = Xoshiro256(seed: seed ^ 0x7369_636b)
-        guard Int.random(in: 0..<5, using: &random) == 0, load.disk == nil else { return }
-        load.hasQuarantine = true
-        guard Bool.random(using: &random), let victim = members.randomElement(using: &random),
-            let other = members.randomElement(using: &random),
-            let sickness = Sickness.allCases.randomElement(using: &random)
-        else { return }
-        let further: [[Step]] = [[], [.crash(other)], [.restart(other)], [.flushAll]]
-        steps += MachineFaults.calm
-        steps += [.sicken(victim, sickness), .run(UInt64.random(in: 2000...9000, using: &random))]
-        steps += further.randomElement(using: &random) ?? []
-        steps.append(.run(UInt64.random(in: 100...4000, using: &random)))
-    }
 }

@@ -32,6 +32,10 @@ package struct Scenario: Sendable {
         case stop(Int)
         /// Waits until the process has ended.
         case awaitEnd(Int, UInt64)
+        /// Waits until the node reports that it is ready.
+        case awaitReady(Int, UInt64)
+        /// The node loses its power if it still runs. It never starts again, and nobody runs `henge forget`.
+        case retire(Int)
         case flushAll
         /// Another tenant writes keys of the same names, and flushes what it has.
         case flushOther
@@ -60,6 +64,12 @@ package struct Scenario: Sendable {
         case visit(UInt64)
         /// All their writes have taken effect.
         case checkVisits
+        /// Further clients store so many new items.
+        case storeBatch(Int)
+        /// One client deletes them in a pipeline while the next steps run. It closes if a reply takes so many milliseconds.
+        case deleteBatch(timeout: UInt64)
+        /// None of those items is left.
+        case checkBatch
         /// Kills all gateways and starts them again.
         case restartGateways
         /// Pauses the gateways, and runs for that many milliseconds.
@@ -163,6 +173,8 @@ package struct Scenario: Sendable {
         case copyDisk(from: Int, to: Int)
         /// Further clients store so many new items as fast as they can.
         case burst(Int, valueBytes: Int)
+        /// They do so until a node's memory is full to that percentage.
+        case fill(percent: Int)
         /// They read those items with multi-gets, and each miss needs an excuse.
         case readBursts(keysPerGet: Int)
         /// All those items can be read.
@@ -286,8 +298,9 @@ extension Scenario {
         world.run(milliseconds: 2000)
         var strictErrors: UInt64?
         for step in steps {
-            guard world.failures.count < 5 else { break }
-            if !step.keepsCalm { world.monitor.isDisturbed = true }
+            guard world.failures.count < 5, !world.monitor.isCutShort else { break }
+            if step.effect != .none { world.monitor.isDisturbed = true }
+            if step.effect == .generalFault { world.faults.noteFault(of: .everything) }
             perform(step, world, &strictErrors)
         }
         // Heal all faults. The cluster must then settle and answer every request.
@@ -298,9 +311,11 @@ extension Scenario {
             node.syncMilliseconds = 0
             node.clock.slew(thousandths: 0, at: world.time)
         }
-        if world.failures.isEmpty {
+        if world.failures.isEmpty, !world.monitor.isCutShort {
             world.startAll()
             world.settle(within: 90_000)
+        }
+        if world.failures.isEmpty, !world.monitor.isCutShort {
             world.run(milliseconds: 1000)
             world.awaitTierUse()
             world.stopWorkload()
@@ -374,6 +389,12 @@ extension Scenario {
             if !world.run(atMostMilliseconds: limit, until: { !world.isAlive(index) }) {
                 world.fail("\(world.nodes[index].name) has not ended after \(limit) ms")
             }
+        case .awaitReady(let index, let limit): world.awaitReady(index, within: limit)
+        case .retire(let index): world.retire(index)
+        case .storeBatch(let count): DeleteBatch.store(count: count, in: world)
+        case .deleteBatch(let timeout): DeleteBatch.send(timeoutMilliseconds: timeout, in: world)
+        case .checkBatch: DeleteBatch.check(in: world)
+        case .fill(let percent): world.fill(percent: percent)
         case .flushAll: world.flushAll()
         case .flushOther: world.flushOther()
         case .flushLater(let seconds): world.flushAll(afterSeconds: seconds)

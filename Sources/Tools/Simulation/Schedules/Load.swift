@@ -35,6 +35,8 @@ package struct Load: Hashable, Sendable {
     package var disk: DiskLoad?
     /// The longest that a client waits before its next request, in milliseconds.
     package var pauseMillisecondsMax: UInt64 = 20
+    /// The most requests of the long pipelines that clients send now and then, half of them only deletes. Nil: none.
+    package var pipelineCountMax: Int?
     /// After so long without a reply a client closes its connection and carries on at any node. Nil: it waits.
     package var timeoutMilliseconds: UInt64?
     /// Nodes do not recognize the abandoned writes of clients that give up sooner.
@@ -49,8 +51,6 @@ package struct Load: Hashable, Sendable {
     package var hasCompression = false
     /// Lost packets are not retransmitted once their sender has lost power.
     package var diesWithPower = false
-    /// Whether nodes look for sick members, as real ones always do. Their probes change the order of all later events.
-    package var hasQuarantine = false
     /// Nil: cache-aside is off, and no application uses it.
     package var aside: AsideLoad?
 

@@ -12,6 +12,8 @@ struct MachineFaults {
     /// The numbers of the cluster's machines, and how many machines there are with the removed clones.
     private(set) var members: [Int]
     private var machineCount: Int
+    /// The machines that some process may have as seeds.
+    private var everSeeds: Set<Int>
     /// Members that run the old program.
     private var outdated: Set<Int>
     private var mayRollBack: Bool
@@ -28,6 +30,7 @@ struct MachineFaults {
         machineCount = nodes
         let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
+        everSeeds = hasOneSeed ? [0] : [0, 1, 2]
         // The previous release's cluster may be at any of its versions.
         firstProgram = startsOld ? ClusterVersion(1 + UInt16(seed % 4)) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
@@ -79,7 +82,7 @@ struct MachineFaults {
     /// Starts twice, because a node that was draining or stopping ends while the cluster settles.
     static let calm: [Scenario.Step] = [.heal, .startAll, settle, .startAll, settle]
 
-    private mutating func member() -> Int { members[Int.random(in: members.indices, using: &random)] }
+    mutating func member() -> Int { members[Int.random(in: members.indices, using: &random)] }
     private mutating func flip() -> Bool { Bool.random(using: &random) }
 
     private mutating func run(_ milliseconds: ClosedRange<UInt64>) -> Scenario.Step {
@@ -87,6 +90,45 @@ struct MachineFaults {
     }
 
     private mutating func restart(_ index: Int) -> Steps { [.crash(index), run(10...1500), .start(index)] }
+
+    // MARK: - Machines and addresses
+
+    mutating func setSeeds(_ seeds: [Int]) -> Scenario.Step {
+        everSeeds.formUnion(seeds)
+        return .setSeeds(seeds)
+    }
+
+    /// An autoscaler replaces some machines: it starts a new one, waits until that is ready, and ends an old one. Nil if
+    /// the cluster could not spare a node, or has the old program.
+    mutating func replaceInTurn() -> [Scenario.Step]? {
+        guard members.count >= 3, isFinalized else { return nil }
+        let isOrderly = Int.random(in: 0..<3, using: &random) == 0
+        var steps = Self.calm
+        for old in members.shuffled(using: &random).prefix(Int.random(in: 2...3, using: &random)) {
+            let new = machineCount
+            noteAddedNode()
+            members.removeAll { $0 == old }
+            steps += [.addNode, .awaitReady(new, 60_000), run(flip() ? 0...1500 : 1500...6000)]
+            if isOrderly { steps += [.stop(old), .awaitEnd(old, 30_000)] }
+            steps += [.retire(old), setSeeds(Array(members.suffix(3)))]
+        }
+        return steps + [Self.settle]
+    }
+
+    /// A second cluster, blank or established, swaps an address with a member. Nil if no member can move: of the seeds
+    /// only n2 does, because the others are IP addresses.
+    mutating func addStrangers() -> [Scenario.Step]? {
+        guard let member = members.filter({ $0 == 1 || !everSeeds.contains($0) }).randomElement(using: &random) else {
+            return nil
+        }
+        let count = Int.random(in: 1...3, using: &random)
+        let stranger = machineCount + Int.random(in: 0..<count, using: &random)
+        machineCount += count
+        var steps: Steps = [.addCluster(count)] + (flip() ? [] : [run(2000...3000)])
+        steps += [.swapAddresses(member, stranger), .start(stranger), run(10...5000)]
+        if flip() { steps.append(.hotRestartGateways) }
+        return steps + [.heal, .startAll, Self.settle, .removeClones]
+    }
 
     // MARK: - Directories and disks
 

@@ -5,15 +5,23 @@ struct OperationDraw {
     typealias Step = Scenario.Step
 
     private var random: Xoshiro256
-    private let hasZones: Bool
+    private var hasZones: Bool
 
     /// - Parameter hasZones: there are three, and the cluster is meant to survive the loss of one.
     init(seed: UInt64, hasZones: Bool) {
         (random, self.hasZones) = (Xoshiro256(seed: seed ^ 0x6f70_6572), hasZones)
     }
 
-    /// The steps of one operation in a fifth of the calls; nil if the caller should draw another fault.
-    mutating func next(_ members: [Int]) -> [Step]? {
+    /// The steps of one operation in about three calls in ten; nil if the caller should draw another fault.
+    mutating func next(_ machines: inout MachineFaults) -> [Step]? {
+        let members = machines.members
+        if isDrawn(oneIn: 14) { return OverlapDraw.sicken(members, using: &random) + [run(2000...9000), .heal] }
+        if isDrawn(oneIn: 30), let steps = machines.addStrangers() { return steps }
+        if isDrawn(oneIn: 25), let steps = machines.replaceInTurn() {
+            // A zone may be left without a node.
+            hasZones = false
+            return steps
+        }
         guard isDrawn(oneIn: 5) else { return nil }
         let (calm, settle) = (MachineFaults.calm, MachineFaults.settle)
         let shuffled = members.shuffled(using: &random)
@@ -35,31 +43,13 @@ struct OperationDraw {
             let usual = ClusterSettings.defaultFenceDelayMilliseconds
             return [.setFenceDelay(2000, members), run(10...1000), .pause(victim), run(500...3500), .resume(victim)]
                 + [.setFenceDelay(usual, members), .run(500)]
-        case 5: return [.setSeeds(shuffled.prefix(3).sorted()), .crash(victim), run(10...1500), .start(victim)]
+        case 5: return [machines.setSeeds(shuffled.prefix(3).sorted()), .crash(victim), run(10...1500), .start(victim)]
         case 6: return [.moveClients([victim, other]), .visit(20), .restart(victim), .visit(200), .moveClients([])]
         case 7:
             let keysPerGet = Int.random(in: 10...200, using: &random)
             return calm + [.run(400), .burst(400, valueBytes: 200), .run(800), .readBursts(keysPerGet: keysPerGet)]
         default: return [.restart(victim), run(1...1000)]
         }
-    }
-
-    /// In a quarter of the calls, puts a hot restart into the longest wait of a fault, unless that has checks of its own.
-    mutating func addingHotRestart(to fault: ArraySlice<Step>, _ members: [Int]) -> ArraySlice<Step> {
-        var longest: (index: Int, milliseconds: UInt64)?
-        for index in fault.indices {
-            switch fault[index] {
-            case .settle, .beginTimes, .awaitEnd: return fault
-            case .run(let time) where time > longest?.milliseconds ?? 0: longest = (index, time)
-            default: break
-            }
-        }
-        guard isDrawn(oneIn: 4), let (index, milliseconds) = longest, let victim = members.randomElement(using: &random)
-        else { return fault }
-        let before = UInt64.random(in: 0...milliseconds, using: &random)
-        var steps = fault
-        steps.replaceSubrange(index...index, with: [.run(before), .restart(victim), .run(milliseconds - before)])
-        return steps
     }
 
     /// In one call in eight, cache-aside is off from some step until the faults have ended.

@@ -70,7 +70,7 @@ extension Scenario {
             \(three) clients=4 memory=2097152 disk=192 diskRegion=262144 diskBuffer=524288; burst 2400 16000; run 500; \
             powerLoss \(node); run 1000; start \(node); \(settle); expectRecovered \(node); checkBursts
             """,
-            "nodes=\(pick([3, 5])) gateways=\(gateways) \(sickCluster); \(quarantine(node, pick(Sickness.allCases)))",
+            "nodes=\(pick([3, 5])) gateways=\(gateways) \(sickCluster); \(quarantine(node, pick(Sickness.quarantined)))",
             "nodes=5 pauses=60 gateways=\(gateways); linkRace \(pick(LinkRace.allCases))",
         ]
     }

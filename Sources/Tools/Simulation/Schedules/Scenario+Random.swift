@@ -7,7 +7,7 @@ extension Scenario {
     /// clients and nodes, which are otherwise random too.
     package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
         guard !isPlain, var scenario = opening(seed: seed) else {
-            return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...6).withPartialSaves(
+            return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...5).withPartialSaves(
                 seed: seed
             )
         }
@@ -33,10 +33,11 @@ extension Scenario {
         var steps: [Step] = []
         var machineFaults = MachineFaults(seed: seed, nodes: nodes, isPlain: isPlain)
         var operations = OperationDraw(seed: seed, hasZones: shape?.survivesZoneLoss ?? false)
-        func node() -> Int { Int.random(in: 0..<nodes, using: &random) }
+        var overlaps = OverlapDraw(seed: seed, isPlain: isPlain)
+        func node() -> Int { machineFaults.member() }
         func pair() -> (Int, Int) {
-            let left = node()
-            return (left, (left + Int.random(in: 1..<nodes, using: &random)) % nodes)
+            let shuffled = machineFaults.members.shuffled(using: &random)
+            return (shuffled[0], shuffled[1])
         }
         func time(_ range: ClosedRange<UInt64>) -> UInt64 { UInt64.random(in: range, using: &random) }
         /// Most of what follows a fault happens in its first seconds.
@@ -65,10 +66,9 @@ extension Scenario {
                 let victim = node()
                 steps += [.pause(victim), lasting(100...12_000), .resume(victim)]
             case 4:
-                let victim = node()
-                let other = (victim + 1) % nodes
+                let (victim, other) = pair()
                 let minority = nodes >= 5 && Bool.random(using: &random) ? [victim, other] : [victim]
-                let rest = (0..<nodes).filter { !minority.contains($0) }
+                let rest = machineFaults.members.filter { !minority.contains($0) }
                 steps += [.partition(minority, rest), lasting(200...15_000), .heal]
             case 5:
                 let (left, right) = pair()
@@ -95,15 +95,18 @@ extension Scenario {
         }
         for _ in 0..<Int.random(in: faults, using: &random) {
             let (start, members) = (steps.count, machineFaults.members)
-            if let fault = (isPlain ? nil : operations.next(members)) ?? machineFaults.next() {
+            if let fault = (isPlain ? nil : operations.next(&machineFaults)) ?? machineFaults.next() {
                 steps += fault
             } else {
                 addProcessOrNetworkFault()
             }
-            steps[start...] = operations.addingHotRestart(to: steps[start...], members)
+            var fault = Array(steps[start...])
+            let isOverlapped = overlaps.add(to: &fault, members: members, &machineFaults)
+            steps[start...] = fault[...]
             if isSequential {
-                for index in 0..<nodes { steps += [.start(index)] }
-                steps += [.settle(90_000), .run(1000)]
+                // A node that was draining or stopping ends while the cluster settles.
+                if isOverlapped { steps += [.startAll, .settle(90_000)] }
+                steps += [.startAll, .settle(90_000), .run(1000)]
             } else {
                 steps += [.run(time(10...3000))]
             }
@@ -120,6 +123,8 @@ extension Scenario {
         // Decided by a hash of the seed, so that the other random draws do not change.
         if !isPlain, KeyHash.mix(seed).isMultiple(of: 6) {
             scenario.load.hasTenants = true
+            // A tenant's flush takes no delay.
+            scenario.steps = scenario.steps.map { if case .flushLater = $0 { .flushAll } else { $0 } }
             for place in stride(from: scenario.steps.count, through: 0, by: -4) {
                 scenario.steps.insert(.flushOther, at: place)
             }
@@ -131,14 +136,29 @@ extension Scenario {
         if !isPlain { scenario.drawClientHabits(seed: seed) }
         if !isPlain { scenario.load.aside = AsideLoad.drawn(seed: seed, for: scenario) }
         if scenario.load.aside != nil { operations.switchCacheAside(in: &scenario.steps) }
-        if !isPlain { TierDraw.apply(to: &scenario, seed: seed, nodes: nodes) }
-        if !isPlain { scenario.drawSickNode(seed: seed, members: machineFaults.members) }
-        if !isPlain { scenario.drawStrangers(seed: seed, members: machineFaults.members) }
+        if !isPlain {
+            let members = machineFaults.members
+            TierDraw.apply(to: &scenario, seed: seed, members: members) {
+                _ = overlaps.add(to: &$0, members: members, &machineFaults)
+            }
+        }
+        if !isPlain { scenario.drawFullCache(seed: seed) }
         if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
         return scenario
     }
 
-    /// Half of the seeds have gateways, and a quarter have clients that give up and retry elsewhere.
+    /// One schedule in five of those with equal nodes and no disks fills the memory to 90% before its first fault.
+    private mutating func drawFullCache(seed: UInt64) {
+        guard KeyHash.mix(seed ^ 0x6675_6c6c).isMultiple(of: 5), load.disk == nil, !load.hasLightNodes,
+            let start = steps.firstIndex(where: { if case .moveClients = $0 { true } else { false } })
+        else { return }
+        (load.memoryBytes, load.largeOneIn) = (4 << 20, 0)
+        steps.insert(contentsOf: [.run(400), .fill(percent: 90)], at: start + 1)
+        steps += MachineFaults.calm + [.run(400), .readBursts(keysPerGet: 10)]
+    }
+
+    /// Half of the seeds have gateways. A quarter have clients that give up and retry elsewhere, and half of those send
+    /// long pipelines.
     private mutating func drawClientHabits(seed: UInt64) {
         var random = Xoshiro256(seed: seed ^ 0x6761_7465)
         if Bool.random(using: &random) { load.readers = 2 }
@@ -149,6 +169,9 @@ extension Scenario {
             load.writeTimeoutMilliseconds = [100, 300, 1000].randomElement(using: &random)
         }
         if Int.random(in: 0..<6, using: &random) == 0 { (clients, racers) = (5, 4) }
+        if Int.random(in: 0..<(load.timeoutMilliseconds == nil ? 8 : 2), using: &random) == 0 {
+            load.pipelineCountMax = 60
+        }
         guard Bool.random(using: &random) else { return }
         gateways = 2
         let milliseconds = UInt64.random(in: 50...3000, using: &random)
@@ -158,10 +181,17 @@ extension Scenario {
         ]
         let fault = faults[Int.random(in: faults.indices, using: &random)]
         // Not while requests are timed.
+        var isTimed = false
         let places = steps.indices.filter { index in
-            let marks = steps[..<index].map(\.text)
-            return marks.count { $0 == "beginTimes" } == marks.count { $0.hasPrefix("endTimes") }
+            defer {
+                if case .beginTimes = steps[index] { isTimed = true }
+                if case .endTimes = steps[index] { isTimed = false }
+            }
+            return !isTimed
         }
-        steps.insert(fault, at: places.randomElement(using: &random) ?? 0)
+        // Half of them directly follow a planned change of a node, if there is one.
+        let meetings = places.filter { $0 > 0 && steps[$0 - 1].effect == .plannedChange }
+        let choices = !meetings.isEmpty && Bool.random(using: &random) ? meetings : places
+        steps.insert(fault, at: choices.randomElement(using: &random) ?? 0)
     }
 }

@@ -13,7 +13,7 @@ package struct Schedule: Sendable {
     enum Option: String, CaseIterable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
-        case quarantine
+        case pipeline
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
@@ -88,7 +88,7 @@ package struct Schedule: Sendable {
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
         if load.diesWithPower { options.append("diesWithPower=true") }
-        if load.hasQuarantine { options.append("quarantine=true") }
+        if let count = load.pipelineCountMax { options.append("pipeline=\(count)") }
         options += load.aside?.options ?? []
         options += load.disk?.options ?? []
         if scenario.racers != 0 { options.append("racers=\(scenario.racers)") }
@@ -169,7 +169,7 @@ package struct Schedule: Sendable {
         case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()
-        case .quarantine: scenario.load.hasQuarantine = try flag()
+        case .pipeline: scenario.load.pipelineCountMax = try count(1...10_000)
         case .diesWithPower: scenario.load.diesWithPower = try flag()
         case .aside:
             guard let style = AsideLoad.Style(rawValue: String(parts[1])) else {

@@ -19,7 +19,7 @@ extension Scenario.Step {
         case slowDisk, setClock, slewClock, install, setReplicas, setPartition, setFenceDelay, awaitVersion
         case awaitReplicas, cacheAsideOn, cacheAsideOff, race, referenceLoad, breakDisk, backUpDisk, restoreDisk
         case copyDisk, burst, readBursts, checkBursts, expectRecovered, outageRace, nearRace, diskRace
-        case swapAddresses
+        case swapAddresses, awaitReady, retire, storeBatch, deleteBatch, checkBatch, fill
     }
 
     /// The step as a schedule names it.
@@ -47,6 +47,12 @@ extension Scenario.Step {
         case .resumeRebalancing(let asked): "releaseBrake \(name(asked))"
         case .stop(let node): "stop \(name(node))"
         case .awaitEnd(let node, let limit): "awaitEnd \(name(node)) \(limit)"
+        case .awaitReady(let node, let limit): "awaitReady \(name(node)) \(limit)"
+        case .retire(let node): "retire \(name(node))"
+        case .storeBatch(let count): "storeBatch \(count)"
+        case .deleteBatch(let timeout): "deleteBatch \(timeout)"
+        case .checkBatch: "checkBatch"
+        case .fill(let percent): "fill \(percent)"
         case .flushAll: "flushAll"
         case .flushOther: "flushOther"
         case .loss(let thousandths): "loss \(thousandths)"
@@ -155,6 +161,12 @@ extension Scenario.Step {
         case .releaseBrake: self = .resumeRebalancing(at: try words.node())
         case .stop: self = .stop(try words.node())
         case .awaitEnd: self = .awaitEnd(try words.node(), try words.number("a time"))
+        case .awaitReady: self = .awaitReady(try words.node(), try words.number("a time"))
+        case .retire: self = .retire(try words.node())
+        case .storeBatch: self = .storeBatch(Int(try words.number("a number of items", in: 1...100_000)))
+        case .deleteBatch: self = .deleteBatch(timeout: UInt64(try words.number("a time", in: 100...10_000)))
+        case .checkBatch: self = .checkBatch
+        case .fill: self = .fill(percent: Int(try words.number("a percentage", in: 1...100)))
         case .flushAll: self = .flushAll
         case .flushOther: self = .flushOther
         case .loss: self = .loss(try words.number("a number of thousandths"))
@@ -269,9 +281,9 @@ extension Scenario.Step {
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
             nodes
-        case .limitSavedStore(let node, _), .sicken(let node, _): [node]
+        case .limitSavedStore(let node, _), .sicken(let node, _), .awaitReady(let node, _), .retire(let node): [node]
         case .awaitQuarantine(_, let nodes): nodes
-        case .expectLatency: []
+        case .expectLatency, .storeBatch, .deleteBatch, .checkBatch, .fill: []
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
             .copyDisk(let left, let right), .swapAddresses(let left, let right):
             [left, right]
@@ -301,19 +313,45 @@ extension Scenario.Step {
         }
     }
 
-    /// Whether the step is no fault and no planned change. A start is one only if its node was down.
-    var keepsCalm: Bool {
+    /// What a step does to the cluster. All but the first case end a calm period.
+    enum Effect {
+        /// A start is a planned change only if its node was down, which `World.start` notes.
+        case none
+        /// It belongs to a fault or a change, or alters a setting.
+        case auxiliary
+        case plannedChange
+        /// `World` notes in its `FaultScope` whom the fault affects.
+        case fault
+        /// It can affect any request.
+        case generalFault
+    }
+
+    var effect: Effect {
         switch self {
         case .run, .settle, .start, .startAll, .heal, .beginStrict, .endStrict, .beginTimes, .endTimes, .flushOther,
             .setCacheAside, .race, .referenceLoad, .flushAll, .flushLater, .endReadTimes, .stopWrites, .visit,
-            .checkVisits,
-            .saveOnStop, .backUp, .backUpDisk, .setSeeds, .setGatewaySeeds, .moveClients, .awaitService, .keepLeases,
-            .expectFenced, .expectContinued, .expectRecovered, .compareReplicas, .compareReadItems, .compareSurplus,
-            .compareFrequencies, .burst, .readBursts, .checkBursts:
-            true
-        default: false
+            .checkVisits, .saveOnStop, .backUp, .backUpDisk, .setSeeds, .setGatewaySeeds, .moveClients, .awaitService,
+            .keepLeases, .expectFenced, .expectContinued, .expectRecovered, .compareReplicas, .compareReadItems,
+            .compareSurplus, .compareFrequencies, .burst, .readBursts, .checkBursts, .fill, .storeBatch, .deleteBatch,
+            .checkBatch:
+            .none
+        case .resume, .undrain, .forget, .resumeRebalancing, .awaitEnd, .awaitReady, .awaitSuccessor, .loseSavedStore,
+            .limitSavedStore, .removeClones, .install, .finalize, .holdUpgrade, .resumeUpgrade, .setReplicas,
+            .setPartition, .setFenceDelay, .expectNoLease, .watchResync, .awaitVersion, .awaitReplicas,
+            .awaitQuarantine, .expectLatency:
+            .auxiliary
+        case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
+        case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
+            .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,
+            .replaceMachine, .slowDisk, .setClock, .slewClock, .breakDisk, .restoreDisk, .copyDisk, .sicken:
+            .fault
+        case .loss, .lossOfAll, .slow, .late, .form, .allowSecondCluster, .bearLoad, .diskRace, .nearRace, .linkRace,
+            .outageRace:
+            .generalFault
         }
     }
+
+    var isFault: Bool { effect == .fault || effect == .generalFault }
 
     /// How many machines the step adds.
     var addedNodeCount: Int {

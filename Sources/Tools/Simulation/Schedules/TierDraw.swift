@@ -9,11 +9,18 @@ struct TierDraw {
     private static let settle = Scenario.Step.settle(90_000)
 
     private var random: Xoshiro256
-    private let nodes: Int
+    private let members: [Int]
 
-    /// - Parameter nodes: how many members there are when the faults begin.
-    static func apply(to scenario: inout Scenario, seed: UInt64, nodes: Int) {
-        var draw = TierDraw(random: Xoshiro256(seed: seed ^ 0x7469_6572), nodes: nodes)
+    /// - Parameters:
+    ///   - members: the members after the last step.
+    ///   - overlap: adds other events to the steps of the restart at the end.
+    static func apply(
+        to scenario: inout Scenario,
+        seed: UInt64,
+        members: [Int],
+        overlap: (inout [Scenario.Step]) -> Void
+    ) {
+        var draw = TierDraw(random: Xoshiro256(seed: seed ^ 0x7469_6572), members: members)
         guard Int.random(in: 0..<5, using: &draw.random) < 2 else { return }
         draw.drawLoad(&scenario.load, replicas: scenario.replicas)
         let hasFaults = draw.isDrawn(oneIn: 2)
@@ -22,7 +29,8 @@ struct TierDraw {
             // As is the default with a disk.
             if draw.isDrawn(oneIn: 2) { scenario.steps.insert(.saveOnStop, at: 0) }
             let victim = draw.member()
-            let restart = draw.restart(victim, hasFaults: hasFaults)
+            var restart = draw.restart(victim, hasFaults: hasFaults)
+            overlap(&restart)
             if restart.contains(where: { if case .restoreDisk = $0 { true } else { false } }) {
                 draw.insert(into: &scenario, nodesMin: victim + 1) { _ in .backUpDisk(victim) }
             }
@@ -32,7 +40,7 @@ struct TierDraw {
     }
 
     private mutating func isDrawn(oneIn count: Int) -> Bool { Int.random(in: 0..<count, using: &random) == 0 }
-    private mutating func member() -> Int { Int.random(in: 0..<nodes, using: &random) }
+    private mutating func member() -> Int { pick(members) }
     private mutating func pick<Value>(_ values: [Value]) -> Value {
         values[Int.random(in: values.indices, using: &random)]
     }
@@ -51,7 +59,7 @@ struct TierDraw {
         // A request that needs the disk takes longer to simulate.
         load.pauseMillisecondsMax = max(load.pauseMillisecondsMax, 60)
         // What one node has of all keys.
-        let share = (owners: min(replicas + 1, nodes), nodes: nodes)
+        let share = (owners: min(replicas + 1, members.count), nodes: members.count)
         if isDrawn(oneIn: 4) {
             (load.hasLightNodes, load.largeOneIn, load.memoryBytes) = (false, 0, 2 << 20)
             (load.valueBytesMax, load.registerKeys) = (24_000, 400 * share.nodes / share.owners)
@@ -73,7 +81,7 @@ struct TierDraw {
 
     /// One restart that keeps or recovers the disk's items, in a settled cluster.
     private mutating func restart(_ victim: Int, hasFaults: Bool) -> Steps {
-        let other = (victim + Int.random(in: 1..<nodes, using: &random)) % nodes
+        let other = pick(members.filter { $0 != victim })
         let replaced: Steps = hasFaults ? pick([[], [.restoreDisk(victim)], [.copyDisk(from: other, to: victim)]]) : []
         switch Int.random(in: 0..<5, using: &random) {
         case 0: return [.restart(victim), run(300...1000), .startAll, Self.settle]

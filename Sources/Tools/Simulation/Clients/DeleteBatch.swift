@@ -1,0 +1,76 @@
+/// Items that one client deletes in a single pipeline, as `delete_many` does. If it times out and closes, the deletes
+/// must run all the same.
+struct DeleteBatch {
+    /// Kept deletes are carried out within this time after the cluster has settled.
+    private static let graceMilliseconds: UInt64 = 1000
+
+    /// The numbers of the present batch's keys. No batch reuses a key.
+    private var numbers = 0..<0
+    /// Who has taken the deletes, and when; nil if nobody has.
+    private var receiver: (process: Process, time: UInt64)?
+    /// Keys whose deletes were unread when their connection was reset. Looked up only.
+    private var unread: Set<Substring> = []
+
+    private static func key(_ number: Int) -> String { "d\(number)" }
+
+    /// Stores so many new items.
+    static func store(count: Int, in world: World) {
+        let first = world.batch.numbers.upperBound
+        world.batch = DeleteBatch(numbers: first..<(first + count))
+        let failed = world.countFailures(of: world.batch.numbers, expecting: .line) {
+            "set \(key($0)) 0 0 1\r\n1\r\n"
+        } isGood: { _, answer, _ in
+            answer.line == "STORED"
+        }
+        if failed > 0 { world.fail("\(failed) of \(count) writes of a batch have failed") }
+    }
+
+    /// Sends all deletes at once to some node or gateway, and lets no time pass.
+    static func send(timeoutMilliseconds: UInt64, in world: World) {
+        let open = (world.members + world.gatewayMachines).compactMap(\.process).filter(\.isOpen)
+        guard let process = open.filter({ !$0.drainFinished }).randomElement(using: &world.random) else { return }
+        world.log("a client sends \(world.batch.numbers.count) deletes to \(process.node.name)")
+        world.batch.receiver = (process, world.time)
+        let connection = ApplicationConnection(
+            world,
+            to: process.node,
+            address: 0,
+            timeoutMilliseconds: timeoutMilliseconds
+        )
+        for number in world.batch.numbers {
+            connection.send("delete \(key(number))\r\n", expecting: .line) { _ in
+                if connection.isIdle { connection.close() }
+            }
+        }
+    }
+
+    /// A node has closed a connection with this input.
+    mutating func noteUnread(_ input: [UInt8]) {
+        for line in String(decoding: input, as: UTF8.self).split(separator: "\r\n") where line.hasPrefix("delete d") {
+            unread.insert(line.dropFirst("delete ".count))
+        }
+    }
+
+    /// Fails if an item is left. The documented limits apply: kept deletes end with their process, and spare an item if
+    /// the clocks disagree about its age.
+    static func check(in world: World) {
+        guard let (process, sentAt) = world.batch.receiver, process.isAlive, !world.monitor.hasHadClockFault,
+            world.oneClusterSince < sentAt
+        else { return }
+        world.run(milliseconds: graceMilliseconds)
+        var left: [String] = []
+        _ = world.countFailures(of: world.batch.numbers, expecting: .values) {
+            "get \(key($0))\r\n"
+        } isGood: { number, answer, _ in
+            guard case .values(let values) = answer, !values.isEmpty else { return true }
+            if world.batch.unread.contains(key(number)[...]) {
+                world.history.use(.closeDropsPipelinedDeletes)
+            } else {
+                left.append(key(number))
+            }
+            return true
+        }
+        guard let first = left.first else { return }
+        world.fail("DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(first)")
+    }
+}
