@@ -82,8 +82,8 @@ func library(_ place: String, pkgConfig: String, apt: String) -> Target {
 
 /// Tests with long loops of their own. The others run hardly faster when optimized, and take twice as long to compile.
 let optimizedTests: Set = [
-    "CacheNodeTests", "CacheStoreTests", "ClusterCoreTests", "ClusterLogTests", "HashRingTests", "LeasesTests",
-    "LoadGeneratorTests", "MemcacheProtocolTests", "RaftTests", "SliceTableTests", "TidyTests",
+    "CacheNodeTests", "CacheStoreTests", "ClusterCoreTests", "HashRingTests", "LeasesTests", "LoadGeneratorTests",
+    "SliceTableTests", "TidyTests",
 ]
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
