@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import subprocess
 import sys
 import time
@@ -126,7 +127,26 @@ class FullCacheTest(HotRestarts):
             self.assertGreaterEqual(compressed[event], share - 0.005, event)
 
 
+class RollbackTest(MixedTest):
+    @support.long
+    def test_compressed_items_survive_an_upgrade_and_a_rollback(self) -> None:
+        arguments = ("--compression", "lz4", "--save-on-stop")
+        cluster = self.cluster(1, start=False, memory=str(MEMORY_BYTES), arguments=arguments)
+        items = Items(cluster)
+        cluster.install("n1", self.old)
+        self.start("n1")
+        for restart, program in itertools.product((self.hot_restart, self.restart), (self.new, self.old)):
+            items.write(2)
+            before = items.held()
+            self.assertGreater(cluster.metrics("n1")[COMPRESSED], len(before) / 2)
+            restart("n1", program)
+            self.assertEqual(items.held().keys() ^ before.keys(), set())
+
+
 class UpgradeTest(MixedTest):
+    # The last release without compression.
+    release = "0.4"
+
     @support.long
     def test_compression_waits_for_the_finalization_so_that_a_rollback_keeps_the_items(self) -> None:
         cluster = self.cluster(1, start=False, memory=str(MEMORY_BYTES))

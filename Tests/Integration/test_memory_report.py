@@ -96,17 +96,32 @@ class MemoryReportTest(Users):
         self.assertIn("hardly shrink", cluster.run("memory", via="n1").stdout)
 
 
-class MixedMemoryReportTest(MixedTest):
+class MissingReportTest(support.ClusterTest):
+    @support.long
+    def test_a_member_that_does_not_report_is_named_and_its_share_is_extrapolated(self) -> None:
+        cluster = self.cluster(3, arguments=("--fence-delay", "10s"))
+        with contextlib.closing(Talk(cluster.node("n3").client)) as talk:
+            write(talk, DJANGO, value_corpus.incompressible(), 6000)
+
+        def without_n3(*arguments: str) -> str:
+            report_when(cluster, "three reports", lambda one: one["slices"] == 16_384 and one["total"]["items"] > 5_700)
+            cluster.pause("n3")
+            printed = cluster.run("memory", *arguments, via="n1").stdout
+            cluster.resume("n3")
+            return printed
+
+        report = json.loads(without_n3("-o", "json"))
+        self.assertEqual(report["missingMembers"], ["n3"])
+        self.assertAlmostEqual(report["total"]["items"], 6000, delta=300)
+        self.assertIn("no report from n3", without_n3())
+
+
+class OldNodeTest(MixedTest):
+    # The last release without the report.
     release = "0.4"
 
     @support.long
-    def test_a_member_without_the_report_is_named_and_its_share_is_extrapolated(self) -> None:
-        cluster = self.cluster(3, start=False)
-        cluster.install("n3", self.old)
-        self.start("n1", "n2", "n3")
-        with contextlib.closing(Talk(cluster.node("n3").client)) as talk:
-            write(talk, DJANGO, value_corpus.incompressible(), 6000)
-        report = report_when(cluster, "two reports", lambda one: one["missingMembers"] == ["n3"])
-        self.assertAlmostEqual(report["total"]["items"], 6000, delta=300)
-        self.assertIn("no report from n3", cluster.run("memory", via="n1").stdout)
-        self.assertIn("older release", cluster.run("memory", via="n3").stderr)
+    def test_the_command_says_that_a_node_is_too_old(self) -> None:
+        self.cluster(1, start=False).install("n1", self.old)
+        self.start("n1")
+        self.assertIn("older release", self.nodes.run("memory", via="n1").stderr)

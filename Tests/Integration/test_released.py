@@ -14,16 +14,19 @@ import support
 from harness import clocks, disk, nodes
 from harness.gateways import Gateway
 from recipes import ClockCluster
-from released import directories, disk_file, interfaces, saved_store, settings
-from released.saved_store import Client
+from released import bridge_state, compressed_store, directories, disk_file, interfaces, saved_store, settings
+from released.saved_store import Client, Recording
 from support import ClusterTest
 from test_disks import SmallDisks
 from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, RECORDED_VERSIONS, VersionTest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-RELEASES = ("0.1", "0.2", "0.3", "0.4")
+RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5")
 # Names of 0.1 that have no successor. CHANGELOG.md must list each.
 RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
+# Settings whose default has changed since a release, each with its present default as `config print` shows it, for
+# example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
+CHANGED_DEFAULTS: dict[str, str] = {}
 
 
 class DataDirectoryTest(VersionTest):
@@ -42,8 +45,14 @@ class DataDirectoryTest(VersionTest):
         self.assert_opened(recording)
         self.assert_all_there(self.nodes, *self.filled(self.nodes, 500))
 
+    def test_three_nodes_of_0_5_keep_their_ids_and_keys(self) -> None:
+        self.assert_opens("0.5", 3)
+
     def test_three_nodes_of_0_4_keep_their_ids_and_keys(self) -> None:
         self.assert_opens("0.4", 3)
+
+    def test_a_single_node_of_0_5_keeps_its_id_and_keys(self) -> None:
+        self.assert_opens("0.5", 1)
 
     def test_a_single_node_of_0_4_keeps_its_id_and_keys(self) -> None:
         self.assert_opens("0.4", 1)
@@ -83,6 +92,9 @@ class DataDirectoryTest(VersionTest):
             with Client(node.client, "shop") as client:
                 self.assertTrue(saved_store.has_short_cas_values(client), node.name)
 
+    def test_the_cluster_settings_of_0_5_hold_before_and_after_finalization(self) -> None:
+        self.assert_settings_hold("0.5")
+
     def test_the_cluster_settings_of_0_4_hold_before_and_after_finalization(self) -> None:
         self.assert_settings_hold("0.4")
 
@@ -102,6 +114,9 @@ class DataDirectoryTest(VersionTest):
         self.wait_at(NEWEST)
         self.assert_opened(recording)
         self.assert_recorded_settings()
+
+    def test_the_users_tokens_and_gateway_keys_of_0_5_keep_their_rights(self) -> None:
+        self.assert_rights_hold("0.5")
 
     def test_the_users_tokens_and_gateway_keys_of_0_4_keep_their_rights(self) -> None:
         self.assert_rights_hold("0.4")
@@ -140,28 +155,48 @@ class RecordedStoreTest(ClusterTest):
     def make(self, count: int, **options) -> nodes.Cluster:
         return ClockCluster(support.henge, count, **options)
 
+    def test_the_saved_store_of_0_5_loads_with_every_item(self) -> None:
+        self.assert_items(*self.start_recorded("0.5", saved_store.restore))
+
     def test_the_saved_store_of_0_4_loads_with_every_item(self) -> None:
-        self.assert_loads("0.4", saved_store.restore)
+        self.assert_items(*self.start_recorded("0.4", saved_store.restore))
 
     def test_the_saved_store_of_0_3_loads_with_every_item(self) -> None:
-        self.assert_loads("0.3", saved_store.restore)
+        self.assert_items(*self.start_recorded("0.3", saved_store.restore))
+
+    def test_the_compressed_store_of_0_5_loads_with_every_item(self) -> None:
+        cluster, recording = self.start_recorded("0.5", compressed_store.restore)
+        support.await_metric(
+            lambda: cluster.metrics("n1")[compressed_store.ITEMS], lambda count: count > compressed_store.RECORD_COUNT
+        )
+        self.assertGreater(cluster.metrics("n1")[compressed_store.DICTIONARIES], 0)
+        self.assert_items(cluster, recording)
+
+    def test_the_disk_tier_of_0_5_opens_with_every_item(self) -> None:
+        self.assert_disk_opens("0.5")
 
     def test_the_disk_tier_of_0_4_opens_with_every_item(self) -> None:
-        cluster, count = self.assert_loads("0.4", disk_file.restore)
+        self.assert_disk_opens("0.4")
+
+    def assert_disk_opens(self, release: str) -> None:
+        cluster, recording = self.start_recorded(release, disk_file.restore)
+        count = self.assert_items(cluster, recording)
         support.await_metric(lambda: disk.cluster_total(cluster, disk.HITS), lambda hits: hits >= count)
         self.assertEqual(disk.cluster_total(cluster, disk.UNREADABLE), 0)
 
-    def assert_loads(self, release: str, restore: Callable[..., saved_store.Recording]) -> tuple[nodes.Cluster, int]:
-        """Returns the running cluster and the number of its items."""
+    def start_recorded(self, release: str, restore: Callable[..., Recording]) -> tuple[nodes.Cluster, Recording]:
         cluster = self.cluster(1, start=False, memory=saved_store.MEMORY)
         node, recording = cluster.node("n1"), restore(release, cluster)
-        started_at = recording.stopped_at + saved_store.DOWN_SECONDS
-        cluster.clocks["n1"].offset = started_at - time.time()
+        cluster.clocks["n1"].offset = recording.stopped_at + saved_store.DOWN_SECONDS - time.time()
         cluster.start_all()
         cluster.wait_ready(timeout=PATIENCE_SECONDS)
         cluster.wait_settled(timeout=PATIENCE_SECONDS)
         self.assertIn("loaded the saved store", node.log.read_text())
+        return cluster, recording
 
+    def assert_items(self, cluster: nodes.Cluster, recording: Recording) -> int:
+        """Reads and then replaces every item. Returns their number."""
+        node, started_at = cluster.node("n1"), recording.stopped_at + saved_store.DOWN_SECONDS
         clients = {user: self.enterContext(Client(node.client, user)) for user in saved_store.USERS}
         present = []
         for item in recording.items:
@@ -184,7 +219,7 @@ class RecordedStoreTest(ClusterTest):
             unique = next(word[1:] for word in item.reply.split() if word.startswith("c"))
             request = " ".join(["ms", key, "3", f"C{unique}", *binary])
             self.assertEqual([clients[item.user].ask(request, b"new") for _ in range(2)], ["HD", "EX"], item.key)
-        return cluster, len(present)
+        return len(present)
 
 
 class FullVolume(SmallDisks):
@@ -210,19 +245,36 @@ class RecordedStoreOnFullVolumeTest(RecordedStoreTest):
         return FullVolume(support.henge, count, **options)
 
 
+class BridgeStateTest(ClusterTest):
+    def test_a_bridge_continues_the_migration_of_0_5(self) -> None:
+        with bridge_state.running(support.henge) as bridge:
+            bridge_state.restore("0.5", bridge)
+            self.assertEqual(bridge.status()["phase"], bridge_state.PHASE)
+
+
 class SettingsTest(ClusterTest):
-    """Each setting of 0.4 has the default that it had, and takes the same value from its flag, variable and key."""
+    """Each released setting keeps its default, and takes the same value from its flag, variable and key."""
 
     maxDiff = None
-    released = settings.recorded("0.4")
+    release = "0.5"
+
+    def setUp(self) -> None:
+        self.released = settings.recorded(self.release)
+        self.defaults = {each.key: each.default for each in self.released if each.default}
 
     def test_defaults(self) -> None:
         found = settings.printed(support.henge)
-        expected = {each.key: (each.default, "default") for each in self.released if each.default}
+        expected = {key: (value, "default") for key, value in (self.defaults | CHANGED_DEFAULTS).items()}
         self.assertEqual({key: found.get(key) for key in expected}, expected)
+        for page in ("CHANGELOG.md", "docs/upgrading.md"):
+            text = (ROOT / page).read_text()
+            self.assertEqual([key for key in CHANGED_DEFAULTS if f"`{key}`" not in text], [], page)
+
+    def test_a_released_default_can_be_set_explicitly(self) -> None:
+        self.assert_read_from_file(self.defaults)
 
     def test_flags(self) -> None:
-        names, arguments, expected = interfaces.recorded("0.4"), [], {}
+        names, arguments, expected = interfaces.recorded(self.release), [], {}
         for each in self.released:
             if f"flag henge serve {each.flag}" in names:
                 arguments.append(each.flag)
@@ -242,12 +294,18 @@ class SettingsTest(ClusterTest):
         self.assertEqual({key: found.get(key) for key in expected}, expected)
 
     def test_file(self) -> None:
-        expected = {each.key: each.printed for each in self.released}
+        self.assert_read_from_file({each.key: each.printed for each in self.released})
+
+    def assert_read_from_file(self, expected: dict[str, str]) -> None:
         with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
             file.writelines(f"{key} = {value}\n" for key, value in expected.items())
             file.flush()
             found = settings.printed(support.henge, ["--config", file.name])
         self.assertEqual({key: found[key][0] for key in expected}, expected)
+
+
+class OlderSettingsTest(SettingsTest):
+    release = "0.4"
 
 
 class InterfaceTest(ClusterTest):

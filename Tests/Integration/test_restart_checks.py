@@ -7,6 +7,7 @@ import pathlib
 import re
 import signal
 import ssl
+import subprocess
 import time
 
 import support
@@ -63,6 +64,26 @@ class ClusterVersion1Test(test_upgrade.RollingTest):
         self.until("nothing blocks the upgrade", lambda: not self.nodes.status("n1")["upgrade"]["blockers"])
         self.henge("upgrade", "finalize")
         self.henge("restart", "--dry-run")
+
+
+class OldReleaseTest(support.ClusterTest):
+    """The question that a running node of release 0.4 asks the installed program before a hot restart."""
+
+    def preflight(self, count: int, **more: int) -> subprocess.CompletedProcess[str]:
+        cluster = self.cluster(count, start=False)
+        directories.restore("0.4", cluster)
+        request = {"manifestVersion": 1, "storeFormat": 1, "shardCount": 1, "sockets": [], "fixed": {}} | more
+        program, *arguments = cluster.command(cluster.node("n1"))
+        command = [program, f"--preflight={json.dumps(request)}", *arguments]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+    def test_a_member_of_0_4_is_told_to_upgrade_to_0_5_first(self) -> None:
+        self.assertIn("upgrade all members to 0.5 first", self.preflight(3).stderr)
+
+    def test_a_single_node_of_0_4_and_a_member_of_0_5_may_restart(self) -> None:
+        # Release 0.5 adds its memory to the question.
+        for done in (self.preflight(1), self.preflight(3, memoryBytes=64 << 20)):
+            self.assertEqual(done.returncode, 0, done.stderr)
 
 
 class LimitedKernelTest(HotRestarts):

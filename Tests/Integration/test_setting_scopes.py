@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 
 import support
-from released import interfaces
-from test_upgrade import RELEASE, RollingTest, released_program
+from harness.gateways import add_key
+from released import directories, interfaces
+from test_upgrade import NAMES, RELEASE, RollingTest, released_program
 from test_users import Talk
 
 DIFFERENT = {
@@ -43,22 +44,27 @@ class ClusterSettingsTest(RollingTest):
 
     @support.long
     def test_new_settings_wait_for_finalization_and_spare_an_old_gateway(self) -> None:
-        old = released_program(RELEASE)
-        cluster = self.cluster(2, start=False, arguments=("--cache-aside", "page:"))
+        cluster = self.cluster(start=False, arguments=("--cache-aside", "page:"))
+        # At cluster version 3.
+        directories.restore("0.4", cluster)
+        key = add_key(support.henge, cluster.directory / "gateways", "web")
         new = ("--cache-aside-hold-off", "2s", "--cache-aside-observe", "*", "--cache-aside-except", "lock:")
-        cluster.install("n1", old)
-        cluster.node("n2").arguments = new
-        self.start("n1", "n2")
+        cluster.install("n1", released_program(RELEASE))
+        for node in cluster.nodes:
+            node.arguments += ("--gateways-file", str(cluster.directory / "gateways"))
+        for node in cluster.nodes[1:]:
+            node.arguments += new
+        self.start(*NAMES)
         self.until("the warning", lambda: "need cluster version 4" in self.shown("status", "n2"))
-        for name in ("n1", "n2"):
+        for name in NAMES:
             self.assertNotRegex(self.shown("status", name), "differ|is configured with")
-        cluster.node("n1").arguments = new
+        cluster.node("n1").arguments += new
         self.restart("n1", support.henge)
         self.henge("upgrade", "finalize", "--yes")
         for node in cluster.nodes:
             self.until("the hold-off", lambda log=node.log: "cache-aside.hold-off=2000ms" in log.read_text())
             self.assertNotIn("settings differ", node.log.read_text())
-        with cluster.gateway(old) as gateway:
+        with cluster.gateway(released_program("0.4"), "--gateway-key-file", str(key)) as gateway:
             talk = Talk(gateway.client)
             self.addCleanup(talk.close)
             self.until("a write", lambda: talk.set("page:1", "x") == "STORED")

@@ -25,12 +25,12 @@ from test_users import PASSWORD, Talk, edit
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The previous release, the newest cluster version that it supports, and that of the present program.
-RELEASE, PREVIOUS, NEWEST = "0.4", 3, 4
+RELEASE, PREVIOUS, NEWEST = "0.5", 4, 5
 # The cluster version of each release's recorded data directories.
-RECORDED_VERSIONS = {"0.2": 1, "0.3": 2, "0.4": 3}
+RECORDED_VERSIONS = {"0.2": 1, "0.3": 2, "0.4": 3, "0.5": 4}
 NAMES = ["n1", "n2", "n3"]
 # The peer protocol that gossip advertises at each cluster version.
-PROTOCOLS = {1: 14, 2: 15, 3: 16, 4: 17}
+PROTOCOLS = {1: 14, 2: 15, 3: 16, 4: 17, 5: 18}
 SHORT_DELAY = "1s"
 # A cluster that keeps its version for this long, with the short delay, is not about to finalize.
 BLOCKED_SECONDS = 3.0
@@ -213,10 +213,10 @@ class NewClusterTest(VersionTest):
         self.cluster()
         self.wait_finalized()
 
-    def test_a_node_greets_gateways_of_0_3_and_0_4_with_a_protocol_that_they_speak(self) -> None:
+    def test_a_node_greets_gateways_of_0_3_to_0_5_with_a_protocol_that_they_speak(self) -> None:
         node = self.cluster(1, arguments=("--cluster-name", "c")).node("n1")
         hello, gateway_lane, topology_worker = 1, 4, 255
-        for newest, worker in itertools.product((PROTOCOLS[2], PROTOCOLS[3]), (0, topology_worker)):
+        for newest, worker in itertools.product((PROTOCOLS[2], PROTOCOLS[3], PROTOCOLS[4]), (0, topology_worker)):
             # The layout is in docs/internals/formats.md.
             fields = struct.pack("<HHQQQBBQB", newest, 13, 1, newest, 1, gateway_lane, worker, 0, 0)
             frame = bytes([hello, len(fields)]) + fields + b"\x01c"
@@ -238,15 +238,24 @@ class FinalizationTest(VersionTest):
     def test_an_upgrade_from_0_2_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
         self.assert_waits_a_day("0.2")
 
+    def test_an_upgrade_from_0_5_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
+        self.assert_waits_a_day("0.5")
+
+    @support.long
     def test_an_upgrade_from_0_4_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
         self.assert_waits_a_day("0.4")
 
+    @support.long
     def test_an_upgrade_from_0_3_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
         self.assert_waits_a_day("0.3")
 
     def test_from_0_2_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
         self.assert_held_and_blocked("0.2")
 
+    def test_from_0_5_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
+        self.assert_held_and_blocked("0.5")
+
+    @support.long
     def test_from_0_4_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
         self.assert_held_and_blocked("0.4")
 
@@ -259,6 +268,9 @@ class FinalizationTest(VersionTest):
 
     def test_a_reloaded_delay_finalizes_a_single_node_of_0_3_for_good(self) -> None:
         self.assert_finalized_by_reload("0.3")
+
+    def test_a_reloaded_delay_finalizes_a_single_node_of_0_5_for_good(self) -> None:
+        self.assert_finalized_by_reload("0.5")
 
     def test_a_reloaded_delay_finalizes_a_single_node_of_0_4_for_good(self) -> None:
         self.assert_finalized_by_reload("0.4")
@@ -430,7 +442,8 @@ class ReleasedProgramTest(MixedTest):
                 self.hot_restart(name, program)
             self.load.progress(2_000, PATIENCE_SECONDS)
             self.assert_undisturbed(f"the restart of {name} with {program}")
-            self.assert_both_programs_work_at(version)
+            if version < NEWEST:
+                self.assert_both_programs_work_at(version)
 
     def assert_old_program_exits(self, name: str, code: int, pattern: str) -> None:
         node = self.nodes.node(name)
@@ -491,6 +504,10 @@ class ReleasedProgramTest(MixedTest):
     def test_a_cluster_of_the_release_at_version_2_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
         self.assert_rolls_while_held("0.3")
 
+    @support.long
+    def test_a_cluster_of_the_release_at_version_3_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
+        self.assert_rolls_while_held("0.4")
+
     def prepare_recorded(self, release: str) -> None:
         """The previous release's program on the data directories of an earlier one."""
         directories.restore(release, self.cluster(start=False))
@@ -516,6 +533,15 @@ class ReleasedProgramTest(MixedTest):
             # The release's gateway also connects to a node of the finalized cluster.
             self.hot_restart("n2", self.new)
             self.load.progress(2_000, PATIENCE_SECONDS)
+
+    @support.long
+    def test_a_gateway_of_0_4_works_through_the_roll_and_the_finalization(self) -> None:
+        self.prepare(*NAMES)
+        with self.serving(5_000, gateway_release="0.4"):
+            self.roll(self.new, PREVIOUS, *NAMES)
+            self.finalize()
+            # The gateway connects to a node of the finalized cluster, and then upgrades.
+            self.roll(self.new, NEWEST, "n2", "g1")
 
     @support.long
     def test_a_gateway_of_0_3_works_through_the_roll_and_then_upgrades(self) -> None:
@@ -556,10 +582,10 @@ class ReleasedProgramTest(MixedTest):
 
 
 class TooOldTest(MixedTest):
-    release = "0.3"
+    release = "0.4"
 
     def start_two(self, program: str) -> None:
-        """At cluster version 2, which both programs support."""
+        """At cluster version 3, which both programs support."""
         directories.restore(self.release, self.cluster(start=False))
         for name in NAMES:
             self.nodes.install(name, program)
@@ -573,13 +599,13 @@ class TooOldTest(MixedTest):
         self.assertIn(words, self.nodes.log_tail("n3"))
 
     @support.long
-    def test_a_member_of_0_3_is_refused(self) -> None:
+    def test_a_member_of_0_4_is_refused(self) -> None:
         self.start_two(self.new)
         self.assert_third_exits(self.old, "upgrade this node")
 
     @support.long
-    def test_the_present_program_stays_out_of_a_cluster_of_0_3(self) -> None:
-        advice = "upgrade all members to 0.4 first"
+    def test_the_present_program_stays_out_of_a_cluster_of_0_4(self) -> None:
+        advice = "upgrade all members to 0.5 first"
         self.start_two(self.old)
         self.assertIn(advice, self.henge("version", "--compatible", code=4))
         self.assert_third_exits(self.new, advice)

@@ -11,14 +11,15 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from harness import disk, nodes, ports
+from harness import bridges, disk, nodes, ports
 from harness.gateways import Gateway, add_key
+from released import bridge_state
 
 HERE = pathlib.Path(__file__).resolve().parent
 KEY = "example"
 JSON_COMMANDS = (
     *("status", "doctor", "ring", f"ring --key {KEY}", f"key {KEY}", "events", "tasks", "reload"),
-    *("keyring list", "config diff", "drain n3 --dry-run", "upgrade", "restart --dry-run"),
+    *("keyring list", "config diff", "drain n3 --dry-run", "upgrade", "restart --dry-run", "memory"),
 )
 GATEWAY_JSON_COMMANDS = ("reload", "restart --dry-run")
 GATEWAY_JSON_ROUTES = ("/version", "/v1/access", "/v1/log", "/v1/settings", "/v1/tasks")
@@ -66,10 +67,17 @@ def _command(command: dict, parent: str) -> Iterator[str]:
 
 
 def of_source(read: Callable[[str], str]) -> set[str]:
-    """The HTTP API, the Helm chart's values and the alerts. `read` returns a file of the repository by its path."""
+    """The HTTP API, chart values, alerts and documented metrics. `read` returns a file of the repository."""
     chart = json.loads(read("ops/kubernetes/henge/values.schema.json"))
     alerts = re.findall(r"- alert: (\w+)", read("ops/prometheus/henge.rules.yml"))
-    return {*_api(read("ops/api.json")), *_schema(chart, "chart $"), *(f"alert {name}" for name in alerts)}
+    # A running node shows some metrics only during a fault. test_reference.py compares the page with the program.
+    metrics = re.findall(r"(?m)^\| `(\w+)` \| (\w+) \|", read("docs/metrics.md"))
+    return {
+        *_api(read("ops/api.json")),
+        *_schema(chart, "chart $"),
+        *(f"alert {name}" for name in alerts),
+        *(f"documented metric {name} {kind}" for name, kind in metrics),
+    }
 
 
 def _schema(schema: dict, path: str, resolved: Callable[[dict], dict] = lambda part: part) -> Iterator[str]:
@@ -154,8 +162,9 @@ def of_running(cluster: nodes.Cluster, gateway: Gateway) -> set[str]:
 
 
 def of_features(program: str) -> set[str]:
-    """The metrics and stats names of the disk tier and of cache-aside, which the nodes of `running` lack."""
-    with nodes.Cluster(program, 1, memory="32M", arguments=("--cache-aside", KEY)) as cluster:
+    """The names of what `running` lacks: the disk tier, cache-aside, compression and a bridge."""
+    arguments = ("--cache-aside", KEY, "--cache-aside-observe", "*", "--compression", "lz4")
+    with nodes.Cluster(program, 1, memory="32M", arguments=arguments) as cluster:
         (node,) = cluster.nodes
         disk.add(node, "80M", forced=True)
         cluster.start_all()
@@ -163,7 +172,14 @@ def of_features(program: str) -> set[str]:
         cluster.wait_settled(timeout=120)
         nodes.poll("a write", time.monotonic() + 60, lambda: _ask(node, f"set {KEY} 0 0 1\r\nx", "STORED") == [])
         disk.wait_all_on_disk(node)
-        return {name for name in _monitoring(node) if re.search("disk|ext|aside", name)}
+        return {name for name in _monitoring(node) if re.search("disk|ext|aside|compress", name)} | _bridge(program)
+
+
+def _bridge(program: str) -> set[str]:
+    with bridge_state.running(program) as bridge:
+        status = json.loads(bridges.run([bridge], "status", "-o", "json"))
+        metrics = (f"bridge metric henge_bridge_{name}" for name in bridge.metrics())
+        return {*_fields(status, "json henge bridge status $"), *metrics}
 
 
 def _ask(node: nodes.Node | Gateway, request: str, end: str) -> list[str]:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Records the interfaces, settings, data directories, a saved store and a disk tier of a release: record.py NAME.
+"""Records the interfaces, settings, data directories, saved stores and a disk tier of a release: record.py NAME.
 
 Add the release to ops/build-release, and run this once. Never record a release again to make a test pass.
 """
@@ -16,7 +16,15 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "Tests/Integration"), str(ROOT / "cluster")]
 
-from released import directories, disk_file, interfaces, saved_store, settings  # noqa: E402
+from released import (  # noqa: E402
+    bridge_state,
+    compressed_store,
+    directories,
+    disk_file,
+    interfaces,
+    saved_store,
+    settings,
+)
 
 # Names that depend on timing are dropped by keeping only those that all runs have.
 RUNS = 3
@@ -32,7 +40,7 @@ def observe(program: str) -> set[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", help="the release's name, such as 0.4")
+    parser.add_argument("release", help="the release's name, such as 0.5")
     release = parser.parse_args().release
     directory = interfaces.recording(release).parent
     if directory.exists():
@@ -49,9 +57,8 @@ def main() -> None:
         for count in directories.SIZES:
             directories.record(program, release, count)
         directories.record_configured(program, release)
-        settings.record(program, release)
-        saved_store.record(program, release)
-        disk_file.record(program, release)
+        for kind in (settings, saved_store, compressed_store, disk_file, bridge_state):
+            kind.record(program, release)
     except BaseException:
         shutil.rmtree(directory)
         raise
