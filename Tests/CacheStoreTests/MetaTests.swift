@@ -6,8 +6,8 @@ import Testing
 /// The rules that meta commands add to the classic ones, one at a time.
 @Suite struct MetaTests {
     /// The item and the facts of an answer. A miss fails the test.
-    private func told(_ answer: Answer, _ label: Comment? = nil) -> (item: Entry, facts: ItemFacts) {
-        if case .told(let item, let facts) = answer { return (item, facts) }
+    private func metaHit(_ answer: Answer, _ label: Comment? = nil) -> (item: Entry, facts: ItemFacts) {
+        if case .metaHit(let item, let facts) = answer { return (item, facts) }
         Issue.record(label ?? "a meta get was answered with \(answer)")
         return (Entry(key: [], version: 0), ItemFacts())
     }
@@ -48,8 +48,8 @@ import Testing
         for step in steps {
             (facts.idleSeconds, facts.isFetched) = (step.idle, step.isFetched)
             let result = bench.run(Request(.metaGet, "a", parameters: step.options), at: step.at)
-            #expect(told(result.answer).facts == facts, "at \(step.at)")
-            #expect(result.change == .none && told(result.answer).item == bench.peeked("a"))
+            #expect(metaHit(result.answer).facts == facts, "at \(step.at)")
+            #expect(result.change == .none && metaHit(result.answer).item == bench.peeked("a"))
         }
         #expect(bench.answer(Request(.metaGet, "b")) == .miss)
     }
@@ -93,16 +93,16 @@ import Testing
         let (answer, change) = bench.run(request)
         var facts = ItemFacts()
         (facts.expiry, facts.isWinner, facts.isCreated) = (1030, true, true)
-        #expect(told(answer).facts == facts && change == .stored)
-        #expect(bench.peeked("a") == told(answer).item && bench.value("a") == "")
+        #expect(metaHit(answer).facts == facts && change == .stored)
+        #expect(bench.peeked("a") == metaHit(answer).item && bench.value("a") == "")
         #expect(bench.peeked("a")?.unique == bench.version)
         let second = bench.run(request)
-        #expect(second.change == .none && told(second.answer).facts.metaFlags == .won)
-        #expect(!told(second.answer).facts.isWinner && !told(second.answer).facts.isCreated)
+        #expect(second.change == .none && metaHit(second.answer).facts.metaFlags == .won)
+        #expect(!metaHit(second.answer).facts.isWinner && !metaHit(second.answer).facts.isCreated)
         // The placeholder makes an add fail, and a set clears its won flag.
         #expect(bench.answer(Request(.add, "a", "early")) == .notStored)
         #expect(bench.answer(Request(.set, "a", "value")) == .stored(bench.version, bytes: 5))
-        #expect(told(bench.answer(request)).facts.metaFlags == [])
+        #expect(metaHit(bench.answer(request)).facts.metaFlags == [])
         #expect(bench.value("a", at: 1_030_000) == "value")
     }
 
@@ -111,7 +111,7 @@ import Testing
         var request = Request(.metaGet, "a", parameters: .creates)
         request.creationExpiry = 1
         let (answer, change) = bench.run(request)
-        #expect(told(answer).facts.isWinner && change == .removed)
+        #expect(metaHit(answer).facts.isWinner && change == .removed)
         #expect(bench.value("a") == nil && bench.peeked("a")?.isTombstone == true)
     }
 
@@ -163,7 +163,7 @@ import Testing
         var request = Request(.metaGet, "a", expiry: chance.newExpiry, parameters: chance.options)
         request.recacheExpiry = 1030
         let (answer, change) = bench.run(request)
-        let facts = told(answer).facts
+        let facts = metaHit(answer).facts
         #expect(facts.isWinner == chance.wins)
         #expect(facts.metaFlags == chance.metaFlags && facts.expiryBefore == chance.expiry)
         let after = bench.peeked("a")
@@ -175,7 +175,7 @@ import Testing
         #expect(after?.metaFlags == (chance.wins ? chance.metaFlags.union(.won) : chance.metaFlags))
         #expect(after?.unique == before.unique && after?.value == before.value && after?.flags == 7)
         // A second reader never wins as well.
-        #expect(!told(bench.answer(request)).facts.isWinner || !chance.wins)
+        #expect(!metaHit(bench.answer(request)).facts.isWinner || !chance.wins)
     }
 
     @Test func `a meta get sets the expiry, and one that has passed gives the value once more`() {
@@ -183,11 +183,11 @@ import Testing
         let before = put("a", .encodedKey, expiry: 1500, in: &bench)
         let touched = bench.run(Request(.metaGet, "a", expiry: 2000, parameters: .touches))
         #expect(touched.change == .altered(from: before.version))
-        #expect(told(touched.answer).facts.expiryBefore == 1500 && told(touched.answer).facts.expiry == 2000)
-        #expect(told(touched.answer).item == bench.peeked("a"))
+        #expect(metaHit(touched.answer).facts.expiryBefore == 1500 && metaHit(touched.answer).facts.expiry == 2000)
+        #expect(metaHit(touched.answer).item == bench.peeked("a"))
         #expect(bench.peeked("a")?.expiry == 2000 && bench.peeked("a")?.metaFlags == .encodedKey)
         let last = bench.run(Request(.metaGet, "a", isExpired: true, parameters: .touches))
-        #expect(last.change == .removed && told(last.answer).item.value == before.value)
+        #expect(last.change == .removed && metaHit(last.answer).item.value == before.value)
         #expect(bench.value("a") == nil)
     }
 
@@ -300,7 +300,7 @@ import Testing
             facts.expiry = 1090
             #expect(result == (.number(value == "8" ? 9 : 10, bench.version, facts), .stored))
             #expect(bench.peeked("n")?.expiry == 1090 && bench.peeked("n")?.metaFlags == metaFlags)
-            let isFetched = told(bench.answer(Request(.metaGet, "n", parameters: .leavesNoTrace))).facts.isFetched
+            let isFetched = metaHit(bench.answer(Request(.metaGet, "n", parameters: .leavesNoTrace))).facts.isFetched
             #expect(isFetched == !metaFlags.isEmpty)
         }
         #expect(bench.run(Request(.decrement, "n", isExpired: true, delta: 1, parameters: .touches)).change == .removed)
@@ -337,7 +337,7 @@ import Testing
         #expect(bench.peeked("a") == wanted)
         #expect(bench.run(Request(.delete, "a", parameters: .invalidates)).change == .altered(from: wanted.version))
         #expect(bench.peeked("a")?.unique == bench.version)
-        #expect(told(bench.answer(Request(.metaGet, "a"))).facts.isWinner)
+        #expect(metaHit(bench.answer(Request(.metaGet, "a"))).facts.isWinner)
         // Invalidating with an expiry in the past deletes the item.
         #expect(
             bench.run(Request(.delete, "a", isExpired: true, parameters: [.invalidates, .touches])) == (
@@ -426,8 +426,8 @@ import Testing
         #expect(bench.shard.statistics.bytes == bytes)
         before = bench.version
         let (answer, change) = bench.run(Request(.metaGet, "large"))
-        #expect(told(answer).facts.isWinner && told(answer).facts.valueBytes == 900_000)
-        #expect(told(answer).item.value == request.value && change == .altered(from: before))
+        #expect(metaHit(answer).facts.isWinner && metaHit(answer).facts.valueBytes == 900_000)
+        #expect(metaHit(answer).item.value == request.value && change == .altered(from: before))
         // The CAS unique now takes 8 bytes of its own.
         #expect(bench.shard.statistics.bytes == bytes + 8 && bench.shard.statistics.movedBytes == 0)
         #expect(bench.peeked("large")?.metaFlags == .all && bench.peeked("large")?.unique == before)

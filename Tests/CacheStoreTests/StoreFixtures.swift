@@ -31,7 +31,7 @@ extension Entry {
 /// An outcome with a copy of its bytes.
 enum Answer: Hashable {
     case hit(Entry)
-    case told(Entry, ItemFacts)
+    case metaHit(Entry, ItemFacts)
     case miss
     case stored(UInt64, bytes: Int)
     case notStored
@@ -48,7 +48,7 @@ enum Answer: Hashable {
         self =
             switch outcome {
             case .hit(let view): .hit(Entry(view))
-            case .told(let view, let facts): .told(Entry(view), facts.withoutTime)
+            case .metaHit(let view, let facts): .metaHit(Entry(view), facts.withoutTime)
             case .miss: .miss
             case .stored(let unique, let valueBytes): .stored(unique, bytes: valueBytes)
             case .notStored: .notStored

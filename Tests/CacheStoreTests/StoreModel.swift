@@ -236,7 +236,7 @@ struct StoreModel {
                 facts.expiry = request.creationExpiry
                 (facts.isWinner, facts.isCreated) = (true, true)
                 let change = create([], metaFlags: .won, isFetched: !parameters.contains(.leavesNoTrace))
-                return (.told(fresh([], flags: 0, expiry: request.creationExpiry, metaFlags: .won), facts), change)
+                return (.metaHit(fresh([], flags: 0, expiry: request.creationExpiry, metaFlags: .won), facts), change)
             }
             var item = old
             var facts = facts(old, now: now)
@@ -251,14 +251,14 @@ struct StoreModel {
                 facts.isWinner = true
                 item.metaFlags.insert(.won)
             }
-            if item == old, !parameters.contains(.touches) { return (.told(old, facts), .none) }
+            if item == old, !parameters.contains(.touches) { return (.metaHit(old, facts), .none) }
             if parameters.contains(.touches), request.isExpired {
                 items[key] = nil
-                return (.told(old, facts), .removed)
+                return (.metaHit(old, facts), .removed)
             }
             item.version = version
             change(item)
-            return (.told(item, facts), .altered(from: old.version))
+            return (.metaHit(item, facts), .altered(from: old.version))
         }
     }
 }

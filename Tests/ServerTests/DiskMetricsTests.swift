@@ -12,7 +12,7 @@ import Testing
         (log.oldestMilliseconds, store.diskItems, store.diskBytes) = (1500, 5, 6)
         let disk = DiskFacts(DiskConfiguration(regionCount: 8, regionBytes: 1 << 20, bufferBytes: 1 << 20), log)
         var page = Metrics.Page()
-        page.add(disk, DiskIOStatistics(), store, ShardPlane.Counters())
+        page.add(disk, DiskIOStatistics(), store, ShardCounters())
         let samples = page.text.split(separator: "\n").filter { !$0.hasPrefix("#") && !$0.hasSuffix(" 0") }
         #expect(
             Set(samples) == [

@@ -82,4 +82,16 @@ import Testing
             #expect(named.isEmpty, "\(file.name)")
         }
     }
+
+    @Test func `only the shard's plane names both of its roles`() throws {
+        var count = 0
+        for file in try SourceTree.swiftFiles("Sources/Data/CacheNode") {
+            let words = Set(file.lines.flatMap(SourceTree.words))
+            let namesPrimary = !words.isDisjoint(with: ["PrimarySide", "ResyncServer"])
+            guard namesPrimary, !words.isDisjoint(with: ["ReplicaSide", "ResyncPuller"]) else { continue }
+            count += 1
+            #expect(file.name.contains("/ShardPlane"), "\(file.name)")
+        }
+        #expect(count > 0)
+    }
 }

@@ -66,7 +66,7 @@ extension Outcome {
         // Each case encodes its own reply, so that the compiler needs no second switch.
         switch self {
         case .hit(let item): PeerReply.hit(ItemAttributes(item)).head
-        case .told(let item, let facts): PeerReply.hit(ItemAttributes(item, facts: facts)).head
+        case .metaHit(let item, let facts): PeerReply.hit(ItemAttributes(item, facts: facts)).head
         case .miss: PeerReply.miss().head
         case .stored(let unique, let valueBytes): PeerReply.stored(unique: unique, valueBytes: valueBytes).head
         case .notStored: PeerReply.notStored.head
@@ -83,19 +83,19 @@ extension Outcome {
     }
 
     /// Whether this client has won the right to recompute the value.
-    var isWin: Bool { if case .told(_, let facts) = self { facts.isWinner } else { false } }
+    var isWin: Bool { if case .metaHit(_, let facts) = self { facts.isWinner } else { false } }
 
     /// The value that it shows; empty where it shows none.
     var value: ItemValue {
         switch self {
-        case .hit(let item), .told(let item, _): item.value
+        case .hit(let item), .metaHit(let item, _): item.value
         default: ItemValue(UnsafeRawBufferPointer(start: nil, count: 0))
         }
     }
 
     /// The value as it goes to another node or waits for replicas: none where the client did not ask for it, or has it.
     func value(for frame: RequestFrame) -> ItemValue {
-        if case .told(_, let facts) = self, facts.isKnown || frame.parameters.options.contains(.omitsValue) {
+        if case .metaHit(_, let facts) = self, facts.isKnown || frame.parameters.options.contains(.omitsValue) {
             return ItemValue(UnsafeRawBufferPointer(start: nil, count: 0))
         }
         return value

@@ -90,6 +90,10 @@ public struct CarriedOut: Hashable, Sendable {
         unique = head.unique
     }
 
+    /// The reply that was recorded, without the item's flags and facts.
+    @inlinable
+    public var head: ReplyHead { ReplyHead(status, number: number, unique: unique) }
+
     @inlinable
     public func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(requestID)

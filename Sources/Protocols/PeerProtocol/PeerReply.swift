@@ -208,12 +208,6 @@ extension PeerReply {
 }
 
 extension ReplyHead {
-    /// A `miss` of a cache-aside key, or `refilling`.
-    @inlinable
-    public init(_ status: ReplyStatus, bound: UInt64, slack: UInt64 = 0, isAwaited: Bool = false) {
-        self.init(status, number: bound, flags: MissBound(bound, slack: slack, isRefillAwaited: isAwaited).flags)
-    }
-
     /// The bound of a miss. Every other reply has none.
     @inlinable
     public var missBound: MissBound { status == .miss ? MissBound(self) : MissBound() }

@@ -100,10 +100,6 @@ public struct RequestFrame {
         }
     }
 
-    /// Another name for `isNonIdempotent`.
-    @inlinable
-    public var isCarriedOutOnce: Bool { isNonIdempotent }
-
     /// Whether a primary must recognize its retries: it must apply only once, or a win may have to be reported again.
     @inlinable
     public var isRemembered: Bool { isNonIdempotent || verb == .metaGet }

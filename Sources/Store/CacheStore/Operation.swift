@@ -83,7 +83,7 @@ public enum Outcome {
     /// get or getAndTouch found the item; after getAndTouch with its new expiry, or as it was if that lay in the past.
     case hit(ItemView)
     /// metaGet found the item or created it.
-    case told(ItemView, ItemFacts)
+    case metaHit(ItemView, ItemFacts)
     /// get, getAndTouch or metaGet found nothing.
     case miss
     /// The value is stored (or, with a past expiry, was stored and is gone): its CAS unique, and how long it is now.

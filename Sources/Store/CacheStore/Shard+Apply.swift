@@ -364,11 +364,11 @@ extension Shard {
         let isDue = options.contains(.recaches) && end != 0 && end < operation.recacheExpiry
         facts.isWinner = !item.metaFlags.contains(.won) && (isDue || item.metaFlags.contains(.stale))
         if !options.contains(.leavesNoTrace) { noteRead(slot, record(slot), operation.hash, attempt.now) }
-        guard facts.isWinner || options.contains(.touches) else { return (.told(item, facts), .none) }
+        guard facts.isWinner || options.contains(.touches) else { return (.metaHit(item, facts), .none) }
         if options.contains(.touches), operation.isExpired {
             let last = keep(item)
             addTombstone(operation, attempt)
-            return (.told(last, facts), .removed)
+            return (.metaHit(last, facts), .removed)
         }
         let state = ItemState(
             version: attempt.version,
@@ -378,7 +378,7 @@ extension Shard {
         )
         // Report a miss if the win cannot be recorded, or a second client would win too.
         guard let slot = alter(slot, operation.hash, to: state, now: attempt.now) else { return (.miss, .none) }
-        return (.told(view(slot, operation.hash), facts), .altered(from: item.version))
+        return (.metaHit(view(slot, operation.hash), facts), .altered(from: item.version))
     }
 
     /// Creates an empty placeholder item after a miss, and makes this client the winner.
@@ -401,7 +401,7 @@ extension Shard {
             hash: operation.hash,
             metaFlags: .won
         )
-        return (.told(item, facts), change)
+        return (.metaHit(item, facts), change)
     }
 
     /// Copies an item's bytes into `limbo`, which the next mutation frees.

@@ -223,7 +223,7 @@ struct PrimaryAndReplica: ~Copyable {
             )
             switch execution {
             case .done(.hit): return true
-            case .done, .missed, .pending: return false
+            case .done, .missed, .awaitsReplicas: return false
             case .elsewhere, .later, .awaitsItem: preconditionFailure("the holder answered \(verb) with \(execution)")
             }
         }

@@ -24,8 +24,9 @@ private func makeRig(_ route: CacheAsideRoute, _ settings: CacheAsideSettings) -
 extension CacheAsideRig {
     /// The counts for `*` once the window is over.
     fileprivate func observed() throws -> ObservedCounts {
-        let end = node.now.instant.advanced(byMilliseconds: CacheAsideSettings().windowMilliseconds)
-        node.shards.withEach { shard in shard.withObserver { $0.expire(now: end) } }
+        var end = node.now
+        end.instant = end.instant.advanced(byMilliseconds: CacheAsideSettings().windowMilliseconds)
+        node.shards.withEach { $0.features.cacheAside.expire(Context(now: end, leaseUntil: .distantFuture)) }
         return try #require(node.shards.observedCounts()["*"])
     }
 }

@@ -20,7 +20,7 @@ import Testing
         }
     }
 
-    private func counters(_ cluster: TestCluster, _ index: Int) -> ShardPlane.Counters {
+    private func counters(_ cluster: TestCluster, _ index: Int) -> ShardCounters {
         cluster.look(index) { $0.counters }
     }
 

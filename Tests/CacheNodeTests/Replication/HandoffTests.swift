@@ -74,7 +74,7 @@ import Testing
     @Test func `after a handoff a write waits for a busy replica, and not for a silent one`() throws {
         let cluster = try handOffToNodeWithStalledReplica()
         #expect(cluster.request(1, .set, keys[0], "a") == .elsewhere(.none))
-        cluster.change(1) { shard, turn in shard.peers.recordProgress(of: PeerNumber(1), turn.now.instant) }
+        cluster.change(1) { shard, turn in shard.core.peers.recordProgress(of: PeerNumber(1), turn.now.instant) }
         #expect(!dropsReplica(cluster))
         cluster.pass(100)
         #expect(dropsReplica(cluster))

@@ -130,7 +130,7 @@ import Testing
 
     @Test func `a set of slices yields its members in order, across words`() {
         var set = SliceSet(slices: 200)
-        for local in [199, 0, 64, 63, 7] { set[local] = true }
+        for local: LocalSlice in [199, 0, 64, 63, 7] { set[local] = true }
         set[7] = false
         #expect(Array(set) == [0, 63, 64, 199] && set.first(from: 65) == 199 && set.first(from: 200) == nil)
     }

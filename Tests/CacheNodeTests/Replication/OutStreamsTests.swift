@@ -24,8 +24,10 @@ import Testing
     @Test func `an accepted offer is outdated if the slice was written to meanwhile`() {
         var streams = offered()
         let written = StreamWatermark(position: 1, sum: 1)
-        #expect(streams.acknowledge(acknowledgement(position: 0), at: 0, watermark: written) == .outdated)
-        #expect(streams.acknowledge(acknowledgement(position: 0), at: 1, watermark: StreamWatermark()) == .acknowledged)
+        let accepted = acknowledgement(position: 0)
+        #expect(streams.progress(of: accepted, at: 0, watermark: written) == .outdated)
+        #expect(streams.progress(of: accepted, at: 1, watermark: StreamWatermark()) == .completes)
+        streams.follow(at: 1)
         #expect(streams.all.map(\.isFlowing) == [false, true])
         #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 9)) == nil)
         #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 10)) == 0)
@@ -35,19 +37,19 @@ import Testing
         var streams = offered()
         var resync = ResyncSender(inventory: [])
         resync.noteSent(sequence: 5)
-        streams.setResync(resync, at: 0)
+        streams.beginResync(resync, at: 0)
         func acknowledge(_ sequence: UInt64, position: UInt64? = nil) -> OutStreams.Progress {
-            streams.acknowledge(
-                acknowledgement(sequence: sequence, position: position),
+            streams.progress(
+                of: acknowledgement(sequence: sequence, position: position),
                 at: 0,
                 watermark: StreamWatermark()
             )
         }
         #expect([acknowledge(4), acknowledge(5)] == [.acknowledged, .needsBatch])
         streams.finishResync(at: 0)
-        _ = acknowledge(6)
+        #expect([acknowledge(6), acknowledge(7, position: 0)] == [.acknowledged, .completes])
         #expect(streams.resyncCount == 2)
-        _ = acknowledge(7, position: 0)
+        streams.follow(at: 0)
         #expect(streams.resyncCount == 1)
     }
 
@@ -56,7 +58,7 @@ import Testing
         var turn = Turn(Context(now: now, leaseUntil: .distantFuture))
         var encodings = 0
         for index in [0, 1] {
-            _ = streams.acknowledge(acknowledgement(position: 0), at: index, watermark: StreamWatermark())
+            streams.follow(at: index)
             streams.sendWrite(0, watermark: StreamWatermark(), request: nil, requester: nil, answerer: 0, &turn) {
                 buffer in
                 encodings += 1

@@ -9,7 +9,7 @@ import Testing
     /// A primary's slice with one in-sync replica, and room for two pending replies.
     private final class Fixture {
         var replies: PendingReplies
-        var state: SliceState
+        private let pointer = UnsafeMutablePointer<SliceState>.allocate(capacity: 1)
         var peers = PeerDirectory(ReplicationConfiguration())
         var turn = Turn(Context(now: TestCluster.start, leaseUntil: .distantFuture))
 
@@ -17,29 +17,36 @@ import Testing
             var configuration = ReplicationConfiguration()
             configuration.pendingWritesMax = 2
             replies = PendingReplies(slices: 1, configuration)
-            self.state = state
+            pointer.initialize(to: state)
         }
+
+        deinit {
+            pointer.deinitialize(count: 1)
+            pointer.deallocate()
+        }
+
+        var reference: ShardSlice { ShardSlice(0, 0, state: pointer) }
+        var state: SliceState { pointer.pointee }
 
         var sent: [UInt64] { turn.completions.map(\.origin.id) }
 
         func write(version: UInt64, isAnsweredByReplica: Bool = false) {
-            state.keeper.write(version)
+            reference.countWrite(version, isAnsweredByReplica: false)
             let (origin, now) = (Origin(worker: 0, link: 0, id: version), turn.now.instant)
             let answerer = isAnsweredByReplica ? state.streams.all[0].replica : nil
-            replies.suspend(0, &state, version, Reply(ReplyHead(.done)), origin, now, answerer: answerer)
+            replies.suspend(reference, version, Reply(ReplyHead(.done)), origin, now, answerer: answerer)
         }
 
         func acknowledge(position: UInt64) {
-            let (stream, view) = (state.streams.all[0], state.view)
-            state.keeper.acknowledge(stream.replica, stream: stream.id, position: position, view)
-            replies.complete(0, &state, by: stream.replica, &peers, &turn)
+            _ = reference.acknowledge(position, on: 0)
+            replies.complete(reference, by: state.streams.all[0].replica, &peers, &turn)
         }
     }
 
     private let slice: Fixture
 
     init() throws {
-        slice = Fixture(try TestCluster.inSync(2).look(0) { $0.states[Keys.slice] })
+        slice = Fixture(try TestCluster.inSync(2).look(0) { $0.core.slice(Keys.slice).state })
     }
 
     @Test func `replies leave in order as the replica acknowledges their writes`() {
@@ -66,8 +73,8 @@ import Testing
 
     @Test func `a reply that the replica has sent is not repeated`() {
         slice.write(version: 10, isAnsweredByReplica: true)
-        #expect(slice.state.answers.takeDelayingReplica() == slice.state.streams.all[0].replica)
-        #expect(slice.state.answers.takeDelayingReplica() == nil)
+        #expect(slice.reference.answers.takeDelayingReplica() == slice.state.streams.all[0].replica)
+        #expect(slice.reference.answers.takeDelayingReplica() == nil)
         slice.acknowledge(position: 1)
         #expect(slice.sent.isEmpty)
         #expect(slice.replies.count == 0)
@@ -75,7 +82,7 @@ import Testing
 
     @Test func `the writes of a lost slice have an unknown outcome`() {
         for version: UInt64 in [10, 20] { slice.write(version: version) }
-        #expect(slice.replies.abandon(0, &slice.state.answers, &slice.turn) == 2)
+        #expect(slice.replies.abandon(slice.reference, &slice.turn) == 2)
         #expect(slice.turn.completions.map(\.reply.head.status) == [.unknown, .unknown])
         #expect(slice.replies.count == 0)
         #expect(slice.replies.oldestVersion(0) == .max)

@@ -18,9 +18,9 @@ import Testing
             let isChanged = writes.contains {
                 $0.key == key && $0.time >= moment && (writer == 0 || $0.writer != writer)
             }
-            let answer = list.hasChanged(key, Int(key % 2), since: moment, ignoring: writer)
+            let answer = list.hasChanged(key, LocalSlice(offset: Int(key % 2)), since: moment, ignoring: writer)
             #expect(answer == isChanged || (answer && writes.count > countMax), "seed \(seed)")
-            list.note(key, by: writer, Int(key % 2), now: now)
+            list.note(key, by: writer, LocalSlice(offset: Int(key % 2)), now: now)
             writes.append((key, writer, now))
         }
     }

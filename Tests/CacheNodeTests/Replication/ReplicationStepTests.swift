@@ -45,15 +45,15 @@ import Testing
         let newest = AppliedLog.Position(index: cluster.table.appliedIndex, logNumber: 1)
         var counts: [Int] = []
         locks.betweenSteps = {
-            let withView = changed.filter { slice in shards.withShard(0) { $0.states[slice].view.isPrimary } }
-            let withIndex = changed.filter { slice in shards.withShard(0) { $0.applied[slice] == newest } }
+            let withView = changed.filter { slice in shards.withShard(0) { $0.core.slice(slice).view.isPrimary } }
+            let withIndex = changed.filter { slice in shards.withShard(0) { $0.core.applied[slice] == newest } }
             #expect(withView == withIndex)
             counts.append(withView.count)
         }
         defer { locks.betweenSteps = {} }
         plane.carryOut(.table(cluster.table, slices: changed, logNumber: 1), &turn)
         #expect(counts == [128, 256, 384, 512, 640, 768, 896, 1000])
-        let ofUnchanged = shards.withShard(0) { $0.applied[5000] }
+        let ofUnchanged = shards.withShard(0) { $0.core.applied[5000] }
         #expect(ofUnchanged == newest)
     }
 
@@ -71,12 +71,11 @@ import Testing
 
     @Test func `resyncs have fewer slots for five seconds after a planned stop`() {
         var slots = ResyncSlots(slices: Slice.count / 4, totalMax: 256)
-        for local in 0..<32 { _ = slots.update(local, count: 1) }
-        var room = [slots.hasRoom]
+        var room = [slots.hasRoom(running: 32)]
         slots.notePlannedStop(now: cluster.now.instant)
         for milliseconds: UInt64 in [4999, 5000] {
             slots.advance(to: cluster.now.instant.advanced(byMilliseconds: milliseconds))
-            room.append(slots.hasRoom)
+            room.append(slots.hasRoom(running: 32))
         }
         #expect(room == [true, false, true])
     }

@@ -295,8 +295,8 @@ import Testing
             for entry in cluster.take(to: 1).shuffled(using: &random) { try cluster.deliver(entry) }
             try cluster.run()
             #expect(cluster.content(1) == cluster.content(0), "seed \(seed)")
-            #expect(cluster.look(0) { $0.replies.count } == 0, "seed \(seed)")
-            #expect(cluster.look(1) { $0.reordering.count } == 0, "seed \(seed)")
+            #expect(cluster.look(0) { $0.primary.replies.count } == 0, "seed \(seed)")
+            #expect(cluster.look(1) { $0.replica.heldEntryCount } == 0, "seed \(seed)")
         }
     }
 
@@ -333,10 +333,10 @@ import Testing
         cluster.request(0, .set, keys[1], "b")
         let entries = cluster.take(to: 1)
         for _ in 0..<3 { try cluster.deliver(entries[1]) }
-        #expect(cluster.look(1) { $0.reordering.count } == 1)
+        #expect(cluster.look(1) { $0.replica.heldEntryCount } == 1)
         try cluster.deliver(entries[0])
         try cluster.run()
-        #expect(cluster.look(1) { $0.reordering.count } == 0)
+        #expect(cluster.look(1) { $0.replica.heldEntryCount } == 0)
         #expect(cluster.content(1) == cluster.content(0))
     }
 
@@ -349,7 +349,7 @@ import Testing
         for message in cluster.take(to: 1).dropFirst() { try cluster.deliver(message) }
         #expect(!cluster.isInSync(1))
         try cluster.run()
-        #expect(cluster.look(1) { $0.reordering.count } == 0)
+        #expect(cluster.look(1) { $0.replica.heldEntryCount } == 0)
         #expect(cluster.answers(0).isEmpty)
         cluster.pass(20)
         try cluster.settle([0, 1])
@@ -446,7 +446,7 @@ import Testing
         cluster.pass(200)
         cluster.advanceTwice(0)
         #expect(!cluster.recordProposals(), "no voter has answered since")
-        #expect(cluster.change(0) { shard, _ in shard.takeWantsLease() })
+        #expect(cluster.change(0) { shard, _ in shard.core.peers.takeWantsLease() })
         cluster.leaseUntil = cluster.now.instant.advanced(byMilliseconds: 700)
         cluster.advance(0)
         #expect(cluster.recordProposals())

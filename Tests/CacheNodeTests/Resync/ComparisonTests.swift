@@ -89,9 +89,13 @@ import Testing
 
     @Test func `the comparison of a stream that the primary has lost ends`() throws {
         let cluster = try returned()
-        cluster.change(0) { shard, _ in shard.end(cluster.slice, stream: 0) }
+        cluster.change(0) { shard, _ in
+            let change = shard.core.slice(cluster.slice).beginChange()
+            change.state.endStream(at: 0)
+            shard.core.commit(change)
+        }
         try cluster.pullOnce()
-        #expect(cluster.look(1) { $0.pulls.isIdle })
+        #expect(cluster.look(1) { $0.replica.resyncs.pulls.isIdle })
         #expect(cluster.isInSync(1))
     }
 }

@@ -194,10 +194,10 @@ extension TestCluster {
         var allowance = 1
         cluster.change(1) { $0.pullParts(allowance: &allowance, &$1) }
         #expect(cluster.take(to: 0).map(\.kind) == [.pull])
-        #expect(cluster.look(1) { $0.pulls.requestedBytes } > 0)
+        #expect(cluster.look(1) { $0.replica.resyncs.pulls.requestedBytes } > 0)
         cluster.pass(ReplicationConfiguration().pullMilliseconds)
         cluster.advance(1)
-        #expect(cluster.look(1) { $0.pulls.requestedBytes } == 0)
+        #expect(cluster.look(1) { $0.replica.resyncs.pulls.requestedBytes } == 0)
         #expect(try finish(cluster) == 1)
     }
 }

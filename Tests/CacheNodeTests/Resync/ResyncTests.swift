@@ -69,12 +69,15 @@ import Testing
     }
 
     @Test func `the resyncs of all slices share the slots`() {
-        var slots = ResyncSlots(slices: 2, totalMax: 3)
-        #expect([slots.update(0, count: 2), slots.update(0, count: 2)] == [true, false])
-        _ = slots.update(1, count: 1)
-        #expect(slots.hasRoom == false)
-        _ = slots.update(0, count: 0)
-        #expect(slots.hasRoom == true)
-        #expect([slots.isResyncing(0), slots.isResyncing(1)] == [false, true])
+        let cluster = TestCluster(3)
+        let slices = [Keys.slice, Keys.slice ^ 1]
+        cluster.start([0], slices)
+        cluster.change(0) { shard, _ in shard.primary.resyncs.slots.totalMax = 3 }
+        cluster.offer([0, 1, 2])
+        #expect(cluster.network.count { $0.kind == .offer } == 3)
+        #expect(cluster.look(0) { $0.core.states.resyncTotal } == 3)
+        cluster.change(0) { shard, _ in shard.primary.resyncs.slots.totalMax = 4 }
+        cluster.advance(0)
+        #expect(cluster.network.count { $0.kind == .offer } == 4)
     }
 }

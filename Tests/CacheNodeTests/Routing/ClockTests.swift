@@ -75,7 +75,7 @@ import Testing
         cluster.request(0, .set, keys[1], "stays")
         cluster.pass(2000)
         cluster.now.unixMilliseconds -= Self.year
-        cluster.change(0) { shard, _ in shard.discardItems(of: Keys.slice, expiringFrom: 1) }
+        cluster.change(0) { shard, _ in shard.store.discard(slice: Keys.slice, expiringFrom: 1) }
         #expect(liveKeys(cluster, at: 0) == [false, true, false])
     }
 }

@@ -233,6 +233,9 @@ final class TestCluster {
 
     private func collect(_ index: Int) {
         let node = nodes[index]
+        node.shards.withShard(0) { shard in
+            do { try shard.verify(isComplete: false) } catch { Issue.record("node \(index) breaks \(error)") }
+        }
         for send in node.turn.sends {
             let target: UInt32 =
                 switch send.target {
@@ -381,7 +384,7 @@ final class TestCluster {
                 let execution = $0.flush(slice, exptime: exptime, origin: origin, &$1)
                 switch execution {
                 case .done: return .done(.done, [])
-                case .pending: return .pending
+                case .awaitsReplicas: return .pending
                 case .elsewhere: return .elsewhere(.none)
                 }
             }
@@ -417,7 +420,7 @@ final class TestCluster {
                     switch execution {
                     case .done(let outcome): return .done(outcome.head.status, outcome.value.array)
                     case .missed(let head): return .done(head.status, [])
-                    case .pending: return .pending
+                    case .awaitsReplicas: return .pending
                     case .elsewhere(let peer): return .elsewhere(peer)
                     case .awaitsItem: return .awaitsItem
                     case .later: return .later

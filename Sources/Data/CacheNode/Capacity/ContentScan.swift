@@ -72,8 +72,7 @@ package struct ContentScan: Sendable {
     private var strides = 0.5
 
     package init(_ shards: ShardTable, rule: PrefixRule, using random: inout some RandomNumberGenerator) {
-        var sizes: [SliceSize] = []
-        shards.withEach { $0.addServedSlices(to: &sizes) }
+        var sizes = shards.servedSliceSizes()
         let (items, bytes) = (Double(sizes.reduce(0) { $0 + $1.items }), Double(sizes.reduce(0) { $0 + $1.bytes }))
         let all = shards.storeStatistics()
         let memoryBytes = bytes * Double(all.bytes) / Double(max(1, all.bytes + all.diskBytes))
@@ -99,11 +98,9 @@ package struct ContentScan: Sendable {
             let limit = min(size.items, Self.sliceItemsMax)
             let weight = Double(size.items) / Double(limit) / probability
             var items: [Item] = []
-            shards.step(shards.index(of: size.slice)) { shard in
-                shard.sampleItems(of: size.slice, limit: limit, now: now) { item, bytes, isRead in
-                    items.append(Item(key: item.isOnDisk ? nil : Array(item.key), bytes: bytes, isRead: isRead))
-                    if !item.isOnDisk { drawValue(of: item, bytes: bytes, weight: weight) }
-                }
+            shards.sampleItems(of: size.slice, limit: limit, now: now) { item, bytes, isRead in
+                items.append(Item(key: item.isOnDisk ? nil : Array(item.key), bytes: bytes, isRead: isRead))
+                if !item.isOnDisk { drawValue(of: item, bytes: bytes, weight: weight) }
             }
             for item in items { count(item, weight: weight) }
             drawn += limit

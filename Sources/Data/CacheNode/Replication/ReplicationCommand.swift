@@ -100,7 +100,7 @@ package enum SliceQuestion: Hashable, Sendable {
 package struct ShardSummary: Equatable, Sendable {
     /// How many `table` commands it includes.
     package var tables: UInt64 = 0
-    package var census = ShardPlane.Census()
+    package var census = ShardCensus()
     package var items = 0
     package var bytes = 0
     package var disk = DiskEvidence()

@@ -102,7 +102,7 @@ package struct ReplicationPlane: ~Copyable {
         case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .compression(let mode): shards.withEach { $0.store.compression = mode }
-        case .clockAhead(let isAhead): shards.withEach { $0.noteClock(isAhead: isAhead) }
+        case .clockAhead(let isAhead): shards.withEach { $0.features.cacheAside.isClockAhead = isAhead }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }
         case .leaseGained: busyIntervalMilliseconds = Self.busyMilliseconds
@@ -128,10 +128,10 @@ package struct ReplicationPlane: ~Copyable {
             writes.reset()
         case .voidReadPermits(let instant): shards.withEach { $0.voidReadPermits(now: instant) }
         case .moveFlushDeadlines(let milliseconds):
-            shards.withEach { $0.moveFlushDeadlines(backByMilliseconds: milliseconds) }
+            shards.withEach { $0.store.moveFlushDeadlines(backByMilliseconds: milliseconds) }
         case .discardItems(let seconds):
             for slice in 0..<Slice.count {
-                shards.withShard(shards.index(of: slice)) { $0.discardItems(of: slice, expiringFrom: seconds) }
+                shards.withShard(shards.index(of: slice)) { $0.store.discard(slice: slice, expiringFrom: seconds) }
             }
         case .readRequest(let request, let peer, let slot): return receive(request, from: peer, in: slot, &turn)
         case .readPermit(let permit, let primary): return shards.withEach { $0.take(permit, from: primary) }
@@ -173,7 +173,7 @@ package struct ReplicationPlane: ~Copyable {
                     if shard.isLeaving(slice, view), let primary = view.row.primary { left.insert(primary) }
                     shard.apply(view, to: slice, &turn)
                     // A new log knows none of the open proposals.
-                    guard changed == nil, shard.roles.leads(slice - shard.slices.lowerBound),
+                    guard changed == nil, shard.core.states.roles(shard.core.local(slice)).contains(.leads),
                         let proposal = shard.proposal(of: slice)
                     else { continue }
                     turn.signals.append(.proposes(proposal, slice: slice, logNumber: logNumber))
@@ -285,17 +285,17 @@ package struct ReplicationPlane: ~Copyable {
         let (progress, areClientsSlow, ring) = (shards.replicaProgress, latency.areClientsSlow, ring)
         for index in 0..<shards.count {
             var pass = shards.step(index) { shard in
-                shard.adopt(progress)
-                shard.setClientsSlow(areClientsSlow)
+                shard.core.peers.adopt(progress)
+                shard.primary.resyncs.areClientsSlow = areClientsSlow
                 return shard.beginTick(late: &late, &turn)
             }
             while shards.step(index, { $0.continueTick(&pass, &turn) }) {}
         }
         shards.withEach { shard in
-            wantsLease = shard.takeWantsLease() || wantsLease
+            wantsLease = shard.core.peers.takeWantsLease() || wantsLease
             isQuiet = isQuiet && shard.isQuiet
-            doClientsWait = doClientsWait || shard.replies.count > 0
-            pace = ClusterPace(members: shard.peers.members.count + 1)
+            doClientsWait = doClientsWait || shard.primary.replies.count > 0
+            pace = ClusterPace(members: shard.core.peers.members.count + 1)
             shard.count(topology: ring, desiredOwnerCount: ring.ownerCount, into: &fresh.census)
             let statistics = shard.store.statistics
             fresh.items += statistics.items
@@ -330,9 +330,9 @@ package struct ReplicationPlane: ~Copyable {
         var (requestedBytes, waitingCount, receivedBytes, isCongested) = (0, 0, 0, latency.areClientsSlow)
         shards.withEach { shard in
             shard.startResyncs(&turn)
-            requestedBytes += shard.pulls.requestedBytes
-            waitingCount += shard.pulls.waitingCount
-            let arrivals = shard.pulls.takeArrivals()
+            requestedBytes += shard.replica.resyncs.pulls.requestedBytes
+            waitingCount += shard.replica.resyncs.pulls.waitingCount
+            let arrivals = shard.replica.resyncs.takeArrivals()
             receivedBytes += arrivals.bytes
             isCongested = isCongested || arrivals.isCongested
         }

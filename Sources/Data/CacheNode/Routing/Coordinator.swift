@@ -192,7 +192,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         switch execution {
         case .done: break
-        case .pending: request.pointee.executeHere()
+        case .awaitsReplicas: request.pointee.executeHere()
         case .missed(let head):
             request.pointee.executeHere()
             let step: NextStep =

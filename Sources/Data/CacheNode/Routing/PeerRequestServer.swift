@@ -149,7 +149,7 @@ struct PeerRequestServer {
                 let origin = Origin(worker: worker, link: link, id: frame.id)
                 let head = shard.pointee.cacheAsideMiss(frame, hash: hash, origin: origin, turn.context)
                 return respond(to: frame, withMiss: head ?? PeerReply.miss().head, link, &turn)
-            case .pending: return .awaitsItem
+            case .awaitsItem: return .awaitsItem
             case .elsewhere: break
             }
         }
@@ -184,7 +184,7 @@ struct PeerRequestServer {
         case .done(let outcome): return respond(to: frame, with: outcome, shard, link, &turn)
         case .missed(let head): return respond(to: frame, withMiss: head, link, &turn)
         case .later: send(.later, as: frame.id, link, &turn)
-        case .pending:
+        case .awaitsReplicas:
             let bytes =
                 frame.isNonIdempotent ? nil : shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now)
             return .served(ServedRequest(frame, foundBytes: bytes))

@@ -234,7 +234,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             shards.unlock(index)
             if let head, head.status == .refilling { return suspend(entry, .missed(head), caller, &delegate, &turn) }
             delegate.miss(entry, head, of: caller)
-        case .pending:
+        case .awaitsItem:
             shards.unlock(index)
             suspend(entry, .awaitsItem, caller, &delegate, &turn)
         case .elsewhere:
@@ -279,7 +279,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .missed(let head) where head.status != .refilling:
             shards.unlock(index)
             delegate.answer(ReplyView(head), entry, of: caller)
-        case .pending:
+        case .awaitsReplicas:
             shards.unlock(index)
             let added = add(entry, caller, isExecuted: true, &delegate, turn.now.instant).id
             precondition(added == id, "request \(added) was executed as \(id)")

@@ -135,7 +135,7 @@ struct Responder: ~Copyable, RouterDelegate {
     private func send(_ item: ItemView, _ entry: Submitted, _ caller: Caller, _ now: Now) -> Bool {
         guard let valueSender else { return false }
         let format = entry.pointee.details.format
-        let reply = ReplyView(format.style.language == .meta ? .told(item, item.facts(now: now)) : .hit(item))
+        let reply = ReplyView(format.style.language == .meta ? .metaHit(item, item.facts(now: now)) : .hit(item))
         return caller._withUnsafeGuaranteedRef {
             valueSender.answer(with: reply, key: entry.pointee.frame.key, format, $0)
         }

@@ -8,7 +8,7 @@ extension Metrics.Page {
         _ disk: DiskFacts,
         _ io: DiskIOStatistics,
         _ store: StoreStatistics,
-        _ shards: ShardPlane.Counters
+        _ shards: ShardCounters
     ) {
         addDiskState(disk.log, io)
         addDiskSpace(disk, store)
@@ -120,7 +120,7 @@ extension Metrics.Page {
         }
     }
 
-    private mutating func addDiskWrites(_ log: DiskStatistics, _ shards: ShardPlane.Counters) {
+    private mutating func addDiskWrites(_ log: DiskStatistics, _ shards: ShardCounters) {
         counter(
             "henge_disk_written_bytes_total",
             "Bytes written to the file, including padding and summaries.",

@@ -4,7 +4,7 @@ import NodeRuntime
 
 extension Metrics.Page {
     /// Adds the pace of resyncs, the use of changed keys, comparisons, and shared evictions.
-    mutating func addResyncs(_ facts: NodeStatistics, _ counters: ShardPlane.Counters) {
+    mutating func addResyncs(_ facts: NodeStatistics, _ counters: ShardCounters) {
         gauge(
             "henge_resync_window_bytes",
             "Bytes of slice data that this node may have requested at a time.",

@@ -277,7 +277,7 @@ enum Metrics {
     private static func aliases(
         _ snapshot: ClusterSnapshot,
         _ facts: NodeStatistics,
-        _ counters: ShardPlane.Counters,
+        _ counters: ShardCounters,
         _ page: inout Page
     ) {
         page.gauge(
@@ -353,7 +353,7 @@ enum Metrics {
     private static func cluster(
         _ snapshot: ClusterSnapshot,
         _ facts: NodeStatistics,
-        _ counters: ShardPlane.Counters,
+        _ counters: ShardCounters,
         _ encryption: EncryptionMetrics?,
         _ page: inout Page
     ) {

@@ -124,8 +124,8 @@ extension SharedState {
     }
 
     /// What the shards have done since the start.
-    package func shardCounters() -> ShardPlane.Counters {
-        var counters = ShardPlane.Counters()
+    package func shardCounters() -> ShardCounters {
+        var counters = ShardCounters()
         shards?.withEach { counters.add($0.counters) }
         return counters
     }

@@ -86,7 +86,7 @@ final class RuntimeStatistics: StatisticsSource {
     }
 
     private func cluster() -> [(name: String, value: String)] {
-        var census = ShardPlane.Counters()
+        var census = ShardCounters()
         shared.shards?.withEach { census.add($0.counters) }
         let until = Instant(nanoseconds: shared.leaseUntil.load(ordering: .relaxed))
         return [

@@ -318,7 +318,7 @@ extension World {
             }
             let living = snapshot.members.count { $0.record.isLiving }
             if living != alive.count { return "\(process.node.name) sees \(living) of \(alive.count) members" }
-            var census = ShardPlane.Census()
+            var census = ShardCensus()
             process.shards.withEach {
                 $0.count(
                     topology: process.control.topology,

@@ -149,6 +149,7 @@ final class Process {
     /// Nil without the disk tier.
     var disk: DiskDriver?
     var tierWatch = TierWatch()
+    var shardCheck = ShardCheck()
     var outageMisses = WatchedCounter()
     var diskTimeouts = WatchedCounter()
     /// The frames and datagrams that it has received.

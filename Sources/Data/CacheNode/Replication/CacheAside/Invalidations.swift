@@ -95,7 +95,7 @@ struct Invalidations: ~Copyable {
 
     mutating func note(_ mark: Mark, _ hash: UInt64, now: UInt64) { note(mark.applied(to: hash), now: now) }
 
-    mutating func noteFlush(_ local: Int, tenant: UInt32, now: UInt64) {
+    mutating func noteFlush(_ local: LocalSlice, tenant: UInt32, now: UInt64) {
         let flushedAt = stamp(now: now)
         if tenantFlushes.count < Self.flushedTenantsMax || tenantFlushes[tenant] != nil {
             tenantFlushes[tenant] = flushedAt
@@ -105,29 +105,31 @@ struct Invalidations: ~Copyable {
     }
 
     /// All keys of the slice are invalidated.
-    mutating func noteFlush(_ local: Int, flushVersion: UInt64, now: UInt64) {
+    mutating func noteFlush(_ local: LocalSlice, flushVersion: UInt64, now: UInt64) {
         (slices[local].flushedAt, slices[local].flushVersion) = (stamp(now: now), flushVersion)
     }
 
     /// Notices a delayed flush, which takes effect without a request.
-    mutating func compareFlush(_ local: Int, flushVersion: UInt64, now: UInt64) {
+    mutating func compareFlush(_ local: LocalSlice, flushVersion: UInt64, now: UInt64) {
         if slices[local].flushVersion != flushVersion { noteFlush(local, flushVersion: flushVersion, now: now) }
     }
 
     /// Any key of the slice may have been invalidated until now.
-    mutating func forget(_ local: Int, flushVersion: UInt64, now: UInt64) {
+    mutating func forget(_ local: LocalSlice, flushVersion: UInt64, now: UInt64) {
         (slices[local].unknownUntil, slices[local].flushVersion) = (stamp(now: now), flushVersion)
     }
 
     // MARK: - The question
 
     /// Whether all of the slice's invalidations since then were made here.
-    func isKnown(since stamp: UInt64, _ local: Int) -> Bool { stamp >= slices[local].unknownUntil }
+    func isKnown(since stamp: UInt64, _ local: LocalSlice) -> Bool { stamp >= slices[local].unknownUntil }
 
     /// The same for a number that may not be a stamp of this table at all.
-    func isFromService(_ stamp: UInt64, _ local: Int) -> Bool { stamp <= lastStamp && isKnown(since: stamp, local) }
+    func isFromService(_ stamp: UInt64, _ local: LocalSlice) -> Bool {
+        stamp <= lastStamp && isKnown(since: stamp, local)
+    }
 
-    func isInvalidated(_ hash: UInt64, _ local: Int, tenant: UInt32 = 0, after stamp: UInt64) -> Answer {
+    func isInvalidated(_ hash: UInt64, _ local: LocalSlice, tenant: UInt32 = 0, after stamp: UInt64) -> Answer {
         if lastFlush(local, tenant: tenant) > stamp { return .yes }
         guard latest > stamp else { return .no }
         let last = find(hash)
@@ -135,12 +137,12 @@ struct Invalidations: ~Copyable {
     }
 
     /// A stamp after which this node has not invalidated the key; 0 if it never has.
-    func lastInvalidation(_ hash: UInt64, _ local: Int, tenant: UInt32) -> UInt64 {
+    func lastInvalidation(_ hash: UInt64, _ local: LocalSlice, tenant: UInt32) -> UInt64 {
         max(lastFlush(local, tenant: tenant), latest == 0 ? 0 : find(hash).stamp)
     }
 
     /// The stamp of the slice's last `forget`; 0 if there was none.
-    func takeover(_ local: Int) -> UInt64 { slices[local].unknownUntil }
+    func takeover(_ local: LocalSlice) -> UInt64 { slices[local].unknownUntil }
 
     /// See `find`.
     func last(_ mark: Mark, _ hash: UInt64) -> (stamp: UInt64, isOfKey: Bool) { find(mark.applied(to: hash)) }
@@ -149,7 +151,7 @@ struct Invalidations: ~Copyable {
         latest > stamp && last(mark, hash).stamp > stamp
     }
 
-    private func lastFlush(_ local: Int, tenant: UInt32) -> UInt64 {
+    private func lastFlush(_ local: LocalSlice, tenant: UInt32) -> UInt64 {
         max(slices[local].flushedAt, tenantFlushes.isEmpty ? 0 : tenantFlushes[tenant] ?? 0)
     }
 

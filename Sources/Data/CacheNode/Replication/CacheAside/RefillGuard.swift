@@ -17,7 +17,7 @@ struct RefillGuard: ~Copyable {
     struct Key {
         let hash: UInt64
         let bytes: UnsafeRawBufferPointer
-        let local: Int
+        let local: LocalSlice
         /// A bound is a stamp plus this. It differs between nodes, generations and epochs, so that another primary's bound is
         /// no stamp of this one.
         let offset: UInt64
@@ -66,12 +66,12 @@ struct RefillGuard: ~Copyable {
     }
 
     /// See `Invalidations.forget`.
-    mutating func forget(_ local: Int, flushVersion: UInt64, now: UInt64) {
+    mutating func forget(_ local: LocalSlice, flushVersion: UInt64, now: UInt64) {
         invalidations.forget(local, flushVersion: flushVersion, now: now)
     }
 
     /// - Parameter tenant: nil for all.
-    mutating func noteFlush(_ local: Int, tenant: UInt32?, flushVersion: UInt64, now: UInt64) {
+    mutating func noteFlush(_ local: LocalSlice, tenant: UInt32?, flushVersion: UInt64, now: UInt64) {
         guard rules.flushesOutdateRefills else { return }
         if let tenant { return invalidations.noteFlush(local, tenant: tenant, now: now) }
         invalidations.noteFlush(local, flushVersion: flushVersion, now: now)
@@ -95,12 +95,12 @@ struct RefillGuard: ~Copyable {
         if role == .mayWait || role == .hasWaited {
             decision = notes.decide(key.hash, tenant: key.tenant, stamp: stamp, origin: origin, settings, now: now)
         }
-        return ReplyHead(
-            decision == .wait ? .refilling : .miss,
-            bound: stamp &+ key.offset,
+        let bound = MissBound(
+            stamp &+ key.offset,
             slack: stamp &- max(lastInvalidation(key), invalidations.takeover(key.local)),
-            isAwaited: decision == .refill
+            isRefillAwaited: decision == .refill
         )
+        return (decision == .wait ? PeerReply.refilling(bound) : .miss(bound)).head
     }
 
     mutating func noteHitAfterWait(_ key: UnsafeRawBufferPointer) {
@@ -167,7 +167,7 @@ struct RefillGuard: ~Copyable {
         // The coordinator has turned it into a delete, because an update has taken its miss.
         if frame.cacheAside == .refill, frame.bound == 0 { counts[prefix].staleSets += 1 }
         if frame.mayBeRefill, !operation.isExpired { shortenAfterRefill(&operation, key, prefix: prefix, turn.context) }
-        if operation.isExpired || (frame.isCarriedOutOnce && frame.verb != .touch) {
+        if operation.isExpired || (frame.isNonIdempotent && frame.verb != .touch) {
             invalidations.note(key.hash, now: now)
         }
         if frame.verb == .set || frame.verb == .add || frame.parameters.options.contains(.creates) {

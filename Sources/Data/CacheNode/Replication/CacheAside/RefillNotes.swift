@@ -146,7 +146,7 @@ struct RefillNotes: ~Copyable {
 
     private mutating func wake(_ note: UnsafeMutablePointer<Note>, _ turn: inout Turn) {
         guard exchange(&note.pointee.hasListeners, with: false) else { return }
-        let reply = Reply(ReplyHead(.refillEnded, number: note.pointee.hash))
+        let reply = Reply(PeerReply.refillEnded(hash: note.pointee.hash).head)
         for origin in listeners.removeValue(forKey: note.pointee.hash)?.origins ?? [] {
             turn.completions.append(Turn.Completion(origin: origin, reply: reply))
         }

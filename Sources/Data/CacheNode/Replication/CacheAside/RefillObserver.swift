@@ -67,7 +67,7 @@ struct RefillObserver: ~Copyable {
     ///   - isApplied: it has changed the store.
     @inline(never)
     mutating func noteWrite(_ frame: RequestFrame, hash: UInt64, isExpired: Bool, isApplied: Bool, now: Instant) {
-        guard isExpired || (frame.isCarriedOutOnce && frame.verb != .touch), let prefix = prefixes.index(of: frame.key)
+        guard isExpired || (frame.isNonIdempotent && frame.verb != .touch), let prefix = prefixes.index(of: frame.key)
         else {
             return
         }
@@ -86,7 +86,7 @@ struct RefillObserver: ~Copyable {
     }
 
     mutating func noteFlush(of slice: Int, tenant: UInt32?) {
-        lastFlushes[slice - firstSlice] = Flush(end: misses.end, tenant: tenant)
+        lastFlushes[LocalSlice(slice, first: firstSlice)] = Flush(end: misses.end, tenant: tenant)
     }
 
     /// The number of the miss that a write refills: the newest one of the most likely kind.
@@ -107,7 +107,9 @@ struct RefillObserver: ~Copyable {
 
     private mutating func noteRefill(of number: Int, _ frame: RequestFrame, isStored: Bool, now: Instant) {
         let refilled = misses[number].pointee
-        let (prefix, flush) = (Int(refilled.prefix), lastFlushes[Slice.index(of: refilled.hash) - firstSlice])
+        let (prefix, flush) = (
+            Int(refilled.prefix), lastFlushes[LocalSlice(Slice.index(of: refilled.hash), first: firstSlice)]
+        )
         let isFlushed = number < flush.end && (flush.tenant == nil || flush.tenant == StoredKey.tenant(of: frame.key))
         let isOutdated = refilled.invalidations > 0 || isFlushed || refilled.state == .claimed
         if refilled.state == .claimed {
@@ -128,18 +130,5 @@ struct RefillObserver: ~Copyable {
             }
             if !isOutdated { miss.isRefilledByOther = true }
         }
-    }
-}
-
-extension ShardTable {
-    /// By observed prefix.
-    package func observedCounts() -> [String: ObservedCounts] {
-        var sums: [String: ObservedCounts] = [:]
-        withEach { shard in
-            shard.withObserver { observer in
-                for (prefix, counts) in observer.statistics { sums[prefix, default: ObservedCounts()].add(counts) }
-            }
-        }
-        return sums
     }
 }

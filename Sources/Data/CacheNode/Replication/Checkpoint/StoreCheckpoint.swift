@@ -32,7 +32,7 @@ package struct StoreCheckpoint: Sendable {
         }
     }
 
-    /// Raise it if `ShardPlane` can no longer read the parts of an earlier release.
+    /// Raise it if `ShardCheckpoint` can no longer read the parts of an earlier release.
     private static let partVersion: UInt64 = 1
 
     /// Equal for programs that read each other's checkpoints, whatever their settings.
@@ -121,7 +121,7 @@ package struct StoreCheckpoint: Sendable {
             copy.unsavedCounts[slice] += before - after
             guard rules.resyncsPartlySavedSlices else { continue }
             let (part, local) = slice.quotientAndRemainder(dividingBy: Slice.count / parts.count)
-            ShardPlane.spoilWatermark(local, in: &copy.parts[part], as: origin.nodeGeneration)
+            ShardCheckpoint.spoilWatermark(local, in: &copy.parts[part], as: origin.nodeGeneration)
         }
         return copy
     }

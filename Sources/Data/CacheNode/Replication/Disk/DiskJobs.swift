@@ -19,19 +19,15 @@ struct DiskJob {
     let items: [DiskItem]
 }
 
-/// What waits for the disk in a shard, apart from clients' requests.
+/// A shard's queue of `DiskJob`s.
 struct DiskJobs {
     /// Further items that other nodes lack are not sent. Pulls and listings are limited by those who ask.
     private static let restoresMax = 256
 
     private var jobs: Deque<DiskJob> = []
     private var restores: Deque<DiskJob> = []
-    var listed = ListedRecords()
-    var repairs = ItemRepairs()
-    /// The slices whose next entry is held back because the disk is behind, oldest first.
-    var heldSlices: Deque<Int> = []
 
-    var isIdle: Bool { jobs.isEmpty && restores.isEmpty && heldSlices.isEmpty }
+    var isEmpty: Bool { jobs.isEmpty && restores.isEmpty }
 
     /// Returns false if there is no room for it. A pull replaces an earlier one of its slice and replica.
     @discardableResult

@@ -24,7 +24,7 @@ struct RecentReads: ~Copyable {
     }
 
     mutating func note(_ hash: UInt64) {
-        let local = Slice.index(of: hash) - firstSlice
+        let local = LocalSlice(Slice.index(of: hash), first: firstSlice)
         let entry = (hash, newest[local])
         if entries.count < countMax { entries.append(entry) } else { entries[nextNumber % countMax] = entry }
         newest[local] = nextNumber
@@ -34,7 +34,7 @@ struct RecentReads: ~Copyable {
     /// Newest first.
     func hashes(of slice: Int) -> [UInt64] {
         var hashes: [UInt64] = []
-        var number = newest[slice - firstSlice]
+        var number = newest[LocalSlice(slice, first: firstSlice)]
         while number >= nextNumber - entries.count {
             let entry = entries[number % countMax]
             hashes.append(entry.hash)

@@ -36,9 +36,9 @@ struct RecentWrites: ~Copyable {
     private var unknownUntil: SliceColumn<UInt64>
     /// For each slice, whether no other node can have served it since `unknownUntil`.
     private var isComplete: SliceColumn<Bool>
-    /// No entry that the ring has overwritten is later.
+    /// The latest time of an entry that the ring has overwritten.
     private var overwrittenUntil: UInt64 = 0
-    /// No time in here is later. It spares a write that arrives in time the search.
+    /// The latest time in the list. With it, a write that arrives in time needs no search.
     private var latest: UInt64 = 0
 
     /// - Parameter countMax: rounded down to a power of two.
@@ -53,20 +53,20 @@ struct RecentWrites: ~Copyable {
     deinit { entries.deallocate() }
 
     @inline(__always)
-    func prefetch(_ local: Int) { newest.prefetch(local) }
+    func prefetch(_ local: LocalSlice) { newest.prefetch(local) }
 
     // MARK: - Changes
 
     /// Records a write of a key, whether or not it was refused.
     @inline(__always)
-    mutating func note(_ hash: UInt64, by writer: UInt32, _ local: Int, now: UInt64) {
+    mutating func note(_ hash: UInt64, by writer: UInt32, _ local: LocalSlice, now: UInt64) {
         // Another worker may have read the clock later and written earlier.
         latest = max(latest, now)
         append(key: UInt32(truncatingIfNeeded: hash), writer: writer, time: latest, local)
     }
 
     @inline(__always)
-    private mutating func append(key: UInt32, writer: UInt32, time: UInt64, _ local: Int) {
+    private mutating func append(key: UInt32, writer: UInt32, time: UInt64, _ local: LocalSlice) {
         let entry = entries + Int(truncatingIfNeeded: next & (capacity &- 1))
         // An entry is read before it is overwritten, and has left the caches since the last round.
         Prefetch.read(entries + Int(truncatingIfNeeded: (next &+ 8) & (capacity &- 1)))
@@ -78,16 +78,16 @@ struct RecentWrites: ~Copyable {
     }
 
     /// Records that any key of the slice may have changed.
-    mutating func noteAll(_ local: Int, now: UInt64) {
+    mutating func noteAll(_ local: LocalSlice, now: UInt64) {
         latest = max(latest, now)
         (newest[local], unknownUntil[local]) = (0, latest)
     }
 
     /// Another node may serve the slice from now on.
-    mutating func endService(_ local: Int) { isComplete[local] = false }
+    mutating func endService(_ local: LocalSlice) { isComplete[local] = false }
 
     /// This node serves the slice. Unless it has the previous primary's list, any key may have changed until now.
-    mutating func beginService(_ local: Int, now: UInt64) {
+    mutating func beginService(_ local: LocalSlice, now: UInt64) {
         if !isComplete[local] { noteAll(local, now: now) }
         isComplete[local] = true
     }
@@ -96,12 +96,12 @@ struct RecentWrites: ~Copyable {
 
     /// Whether the key may have changed at `moment` or later. Writes of `writer` do not count, unless that is 0.
     @inline(__always)
-    func hasChanged(_ hash: UInt64, _ local: Int, since moment: UInt64, ignoring writer: UInt32) -> Bool {
+    func hasChanged(_ hash: UInt64, _ local: LocalSlice, since moment: UInt64, ignoring writer: UInt32) -> Bool {
         latest >= moment && search(UInt32(truncatingIfNeeded: hash), local, since: moment, ignoring: writer)
     }
 
     @inline(never)
-    private func search(_ key: UInt32, _ local: Int, since moment: UInt64, ignoring writer: UInt32) -> Bool {
+    private func search(_ key: UInt32, _ local: LocalSlice, since moment: UInt64, ignoring writer: UInt32) -> Bool {
         var isFound = false
         let unknown = walk(local, backTo: moment) { entry in
             if entry.key == key, writer == 0 || entry.writer != writer { isFound = true }
@@ -110,7 +110,7 @@ struct RecentWrites: ~Copyable {
     }
 
     /// Visits a slice's entries from the newest back to `moment`. Returns until when writes may have been left out.
-    private func walk(_ local: Int, backTo moment: UInt64, _ visit: (Entry) -> Void) -> UInt64 {
+    private func walk(_ local: LocalSlice, backTo moment: UInt64, _ visit: (Entry) -> Void) -> UInt64 {
         var (number, count) = (newest[local], 0)
         while number != 0 {
             guard next - number <= capacity else { return max(overwrittenUntil, unknownUntil[local]) }
@@ -129,7 +129,7 @@ struct RecentWrites: ~Copyable {
     // MARK: - For the next primary
 
     /// Encodes the list of a slice that this node has served until now. Times are sent as ages.
-    func append(_ local: Int, to buffer: inout ByteBuffer, now: UInt64) {
+    func append(_ local: LocalSlice, to buffer: inout ByteBuffer, now: UInt64) {
         let now = max(now, latest)
         var list: [Entry] = []
         let unknown = walk(local, backTo: now - min(now, Self.passedMilliseconds)) { list.append($0) }
@@ -147,7 +147,7 @@ struct RecentWrites: ~Copyable {
     }
 
     /// Reads what `append` wrote. The time in between is ignored, so the writes seem more recent.
-    mutating func replace(_ local: Int, from reader: inout ByteReader, now: UInt64) throws(MalformedBytes) {
+    mutating func replace(_ local: LocalSlice, from reader: inout ByteReader, now: UInt64) throws(MalformedBytes) {
         latest = max(latest, now)
         let now = latest
         func moment(_ age: UInt32) -> UInt64 { now - min(now, ClockRates.atLeast(UInt64(age))) }

@@ -58,8 +58,8 @@ struct RequestMemory: Sendable {
 
     /// Prefetches what `note` reads of a slice.
     @inline(__always)
-    func prefetch(_ local: Int) {
-        newest.withUnsafeBufferPointer { if let start = $0.baseAddress { Prefetch.read(start + local) } }
+    func prefetch(_ local: LocalSlice) {
+        newest.withUnsafeBufferPointer { if let start = $0.baseAddress { Prefetch.read(start + local.offset) } }
     }
 
     mutating func note(_ entry: Entry) {

@@ -11,6 +11,8 @@ struct LastFlushes: ~Copyable {
     struct Flush {
         /// No write has this version.
         var version = UInt64.max
+        /// The slice's `serviceRevision` at the flush. A flush of an earlier service does not count.
+        var service: UInt32 = 0
         /// Saves reading the slice's state again, which is most of the cost.
         var isReplicated = false
     }
@@ -19,23 +21,18 @@ struct LastFlushes: ~Copyable {
 
     init(slices: Int) { flushes = SliceColumn(repeating: Flush(), count: slices) }
 
-    /// This node begins or ceases to serve the slice, or serves it in another way.
-    mutating func reset(_ local: Int) { flushes[local] = Flush() }
+    mutating func note(_ local: LocalSlice, version: UInt64, _ core: borrowing ShardCore) {
+        flushes[local] = Flush(version: version, service: core.states.serviceRevision(local))
+    }
 
-    mutating func note(_ local: Int, version: UInt64) { flushes[local] = Flush(version: version) }
-
-    mutating func isFlushedEverywhere(
-        _ local: Int,
-        _ row: UnsafeMutablePointer<CacheStore.SliceRow>,
-        _ state: UnsafeMutablePointer<SliceState>
-    ) -> Bool {
-        guard flushes[local].version == row.pointee.newest, row.pointee.flushAt == 0 else { return false }
+    mutating func isFlushedEverywhere(_ slice: ShardSlice, _ core: borrowing ShardCore) -> Bool {
+        let (local, row) = (slice.local, core.store.row(slice.number))
+        guard flushes[local].version == row.pointee.newest, row.pointee.flushAt == 0,
+            flushes[local].service == core.states.serviceRevision(local)
+        else { return false }
         if !flushes[local].isReplicated {
-            let isAcknowledged = state.pointee.acknowledgedPosition == state.pointee.keeper.watermark.position
-            flushes[local] = Flush(
-                version: row.pointee.newest,
-                isReplicated: isAcknowledged && !state.pointee.awaitsReaders
-            )
+            let isAcknowledged = slice.acknowledgedPosition == slice.watermark.position
+            flushes[local].isReplicated = isAcknowledged && !slice.state.awaitsReaders
         }
         return flushes[local].isReplicated
     }

@@ -4,11 +4,14 @@ import PeerProtocol
 import SliceTable
 
 /// A primary's stream to one replica, which may not be in sync yet.
+///
+///     offered ─▶ copying or pulled ─▶ finishing ─▶ following
+///        └────────── equal watermarks ─────────────────┘
 struct OutStream {
     enum State {
         /// Nothing is sent until the replica has responded to the offer.
         case offered(StreamWatermark, since: Instant)
-        /// Sending the content.
+        /// The primary pushes the content, at cluster version 1.
         case copying(ResyncSender)
         /// The replica asks for the content part by part.
         case pulled
@@ -24,7 +27,7 @@ struct OutStream {
     let peer: PeerNumber
     let id: UInt64
     fileprivate(set) var state: State
-    /// The number of the next entry.
+    /// The number of the next entry. It is 1 as long as the stream is offered.
     fileprivate(set) var next: UInt64 = 1
 
     /// Whether writes are sent on it.
@@ -35,6 +38,8 @@ struct OutStream {
     var isResyncing: Bool {
         if case .following = state { false } else { true }
     }
+
+    func belongs(to follower: SliceKeeper.Follower) -> Bool { replica == follower.replica && id == follower.stream }
 }
 
 /// The streams from a slice's primary to its replicas. It numbers their entries and writes the frames.
@@ -45,12 +50,15 @@ struct OutStreams {
         case acknowledged
         /// The same, and the replica is ready for the next batch of its resync.
         case needsBatch
+        /// The same, and the replica has all content, so `follow` is to be called.
+        case completes
         /// It accepts an offer, but the slice was written to since. The stream has to be offered again.
         case outdated
     }
 
+    /// No two have the same `id`.
     private(set) var all: [OutStream] = []
-    /// See `EntryFrame.isTentative`.
+    /// See `SliceSummary.areEntriesTentative`. Only `SliceStates` sets it.
     var areEntriesTentative = false
     /// After a replica has refused an offer, no offers are made before this time.
     private var retryAt = Instant(nanoseconds: 0)
@@ -92,6 +100,7 @@ struct OutStreams {
         at watermark: StreamWatermark,
         now: Instant
     ) {
+        precondition(!all.contains { $0.id == id }, "stream \(id) is open already")
         all.append(OutStream(replica: replica, peer: peer, id: id, state: .offered(watermark, since: now)))
     }
 
@@ -101,13 +110,22 @@ struct OutStreams {
 
     /// Removes the streams that belong to none of `followers`.
     mutating func removeAll(except followers: [SliceKeeper.Follower]) {
-        all.removeAll { stream in !followers.contains { $0.replica == stream.replica && $0.stream == stream.id } }
+        all.removeAll { stream in !followers.contains(where: stream.belongs) }
     }
 
     // MARK: - Progress
 
-    /// Starts the resync of a stream, or stores its progress.
-    mutating func setResync(_ resync: ResyncSender, at index: Int) { all[index].state = .copying(resync) }
+    /// Starts to push the content on a stream whose offer was accepted.
+    mutating func beginResync(_ resync: ResyncSender, at index: Int) {
+        precondition(!all[index].isFlowing, "stream \(all[index].id) has begun already")
+        all[index].state = .copying(resync)
+    }
+
+    /// Stores the progress of a pushed resync.
+    mutating func continueResync(_ resync: ResyncSender, at index: Int) {
+        guard case .copying = all[index].state else { preconditionFailure("\(all[index]) pushes no content") }
+        all[index].state = .copying(resync)
+    }
 
     /// A replica has asked for a part, which starts its stream. Returns false if the resync is over or not pulled.
     mutating func acceptPull(at index: Int) -> Bool {
@@ -122,22 +140,33 @@ struct OutStreams {
     mutating func setComparing(_ isComparing: Bool, at index: Int) { all[index].isComparing = isComparing }
 
     /// Records that the whole content has been sent.
-    mutating func finishResync(at index: Int) { all[index].state = .finishing }
+    mutating func finishResync(at index: Int) {
+        switch all[index].state {
+        case .copying, .pulled: all[index].state = .finishing
+        case .offered, .finishing, .following: preconditionFailure("\(all[index]) sends no content")
+        }
+    }
+
+    /// Records that the replica has all content.
+    mutating func follow(at index: Int) {
+        switch all[index].state {
+        case .offered, .finishing: all[index].state = .following
+        case .copying, .pulled, .following: preconditionFailure("\(all[index]) awaits no first position")
+        }
+    }
 
     /// - Parameter watermark: the slice's current watermark.
     @inline(__always)
-    mutating func acknowledge(
-        _ acknowledgement: AcknowledgementFrame,
+    func progress(
+        of acknowledgement: AcknowledgementFrame,
         at index: Int,
         watermark: @autoclosure () -> StreamWatermark
     ) -> Progress {
         switch all[index].state {
         case .offered(let offered, _):
-            guard acknowledgement.position != nil else { break }
-            guard offered == watermark() else { return .outdated }
-            all[index].state = .following
+            if acknowledgement.position != nil { return offered == watermark() ? .completes : .outdated }
         case .copying(let resync): if resync.isReady(acknowledged: acknowledgement.sequence) { return .needsBatch }
-        case .finishing: if acknowledgement.position != nil { all[index].state = .following }
+        case .finishing: if acknowledgement.position != nil { return .completes }
         case .pulled, .following: break
         }
         return .acknowledged
@@ -199,6 +228,7 @@ struct OutStreams {
         _ write: (inout ByteBuffer) -> Void
     ) -> UInt64 {
         let stream = all[index]
+        precondition(stream.isFlowing, "an entry of the kind \(kind) on stream \(stream.id), which is only offered")
         all[index].next += 1
         turn.send(to: .peer(stream.peer)) {
             let start = EntryFrame.begin(

@@ -24,21 +24,27 @@ struct PendingReplies: ~Copyable {
     struct Queue {
         fileprivate var answers: Deque<PendingAnswer> = []
         /// A replica that has replied on the primary's behalf since it was last asked for an acknowledgement.
-        fileprivate var taciturn: NodeSlot?
+        fileprivate var delayingReplica: NodeSlot?
 
         var isEmpty: Bool { answers.isEmpty }
         var count: Int { answers.count }
         var first: PendingAnswer? { answers.first }
 
         /// Returns, once, the replica that replies in the primary's place and therefore delays its acknowledgements.
-        mutating func takeDelayingReplica() -> NodeSlot? { taciturn.take() }
+        mutating func takeDelayingReplica() -> NodeSlot? { delayingReplica.take() }
+
+        /// Whether the positions never fall, and none is beyond `position`.
+        func isOrdered(upTo position: UInt64) -> Bool {
+            answers.last?.position ?? 0 <= position
+                && zip(answers, answers.dropFirst()).allSatisfy { $0.position <= $1.position }
+        }
 
         @inline(__always)
         mutating func prefetch() { Prefetch.read(storageOf: &answers) }
     }
 
-    /// Offsets of the slices whose replies wait. A slice stays listed for a while after its last reply has left.
-    private(set) var waiting: [Int] = []
+    /// The slices whose replies wait. A slice stays listed for a while after its last reply has left.
+    private(set) var waiting: [LocalSlice] = []
     private(set) var count = 0
     /// The bytes of the values in those replies.
     private(set) var valueBytes = 0
@@ -60,11 +66,11 @@ struct PendingReplies: ~Copyable {
 
     /// Whether the replicas have every write of the slice.
     @inline(__always)
-    func isReplicated(_ local: Int) -> Bool { count == 0 || underWay[local] == .max }
+    func isReplicated(_ local: LocalSlice) -> Bool { count == 0 || underWay[local] == .max }
 
     /// The version of the slice's oldest write that a replica may lack; `max` if there is none.
     @inline(__always)
-    func oldestVersion(_ local: Int) -> UInt64 { underWay[local] }
+    func oldestVersion(_ local: LocalSlice) -> UInt64 { underWay[local] }
 
     /// The same for the whole shard.
     func oldestVersion() -> UInt64 {
@@ -74,26 +80,25 @@ struct PendingReplies: ~Copyable {
     }
 
     @inline(__always)
-    func prefetch(_ local: Int) { underWay.prefetch(local) }
+    func prefetch(_ local: LocalSlice) { underWay.prefetch(local) }
 
     /// Holds a reply until the slice's writes so far are replicated. `version` is one of the unacknowledged writes.
     mutating func suspend(
-        _ local: Int,
-        _ state: inout SliceState,
+        _ slice: ShardSlice,
         _ version: UInt64,
         _ reply: Reply,
         _ origin: Origin,
         _ now: Instant,
         answerer: NodeSlot? = nil
     ) {
-        if let answerer { state.answers.taciturn = answerer }
-        if state.answers.isEmpty {
-            waiting.append(local)
-            underWay[local] = readsAwaitReplicas ? version : .max
+        if let answerer { slice.answers.delayingReplica = answerer }
+        if slice.answers.isEmpty {
+            waiting.append(slice.local)
+            underWay[slice.local] = readsAwaitReplicas ? version : .max
         }
-        let position = state.keeper.watermark.position
+        let position = slice.watermark.position
         valueBytes += reply.valueBytes
-        state.answers.answers.append(
+        slice.answers.answers.append(
             PendingAnswer(
                 position: position,
                 version: version,
@@ -106,45 +111,44 @@ struct PendingReplies: ~Copyable {
         count += 1
     }
 
-    /// Releases the replies whose writes all awaited replicas have. `replica` sent the acknowledgement. It needs a
+    /// Releases the replies whose writes all awaited replicas have. `replica` sent the acknowledgement. That needs a
     /// lease: without one, a node may learn late that a replica was fenced, and confirm a write that only it has.
     mutating func complete(
-        _ local: Int,
-        _ state: inout SliceState,
+        _ slice: ShardSlice,
         by replica: NodeSlot?,
         _ peers: inout PeerDirectory,
         _ turn: inout Turn
     ) {
-        guard !state.answers.isEmpty, state.mayAnswer, turn.mayServe else { return }
-        let acknowledged = state.acknowledgedPosition
+        guard !slice.answers.isEmpty, slice.mayAnswer, turn.mayServe else { return }
+        let acknowledged = slice.acknowledgedPosition
         var completed = 0
-        while let position = state.answers.answers.first?.position, position <= acknowledged {
-            let first = state.answers.answers.removeFirst()
+        while let position = slice.answers.answers.first?.position, position <= acknowledged {
+            let first = slice.answers.answers.removeFirst()
             completed += 1
             if valueBytes > 0 { valueBytes -= first.reply.valueBytes }
             let waited = turn.now.instant.nanoseconds(since: first.since)
             longestWaitNanoseconds = max(longestWaitNanoseconds, waited)
             if let replica { peers.recordWait(nanoseconds: waited, for: replica) }
             // Skip the reply only if the replica has sent it. One that was removed may not have.
-            if let answerer = first.answerer, state.has(answerer, upTo: first.position) { continue }
+            if let answerer = first.answerer, slice.has(answerer, upTo: first.position) { continue }
             turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
         }
         guard completed > 0 else { return }
         turn.usedLease = true
         count -= completed
         guard readsAwaitReplicas else { return }
-        underWay[local] = state.answers.answers.first?.version ?? .max
+        underWay[slice.local] = slice.answers.answers.first?.version ?? .max
     }
 
     /// Replies `unknown` to everything that waits in a slice, and returns the number of replies.
-    mutating func abandon(_ local: Int, _ queue: inout Queue, _ turn: inout Turn) -> Int {
-        let abandoned = queue.count
-        while let answer = queue.answers.popFirst() {
+    mutating func abandon(_ slice: ShardSlice, _ turn: inout Turn) -> Int {
+        let abandoned = slice.answers.count
+        while let answer = slice.answers.answers.popFirst() {
             valueBytes -= answer.reply.valueBytes
-            turn.completions.append(Turn.Completion(origin: answer.origin, reply: Reply(ReplyHead(.unknown))))
+            turn.completions.append(Turn.Completion(origin: answer.origin, reply: Reply(PeerReply.unknown.head)))
         }
         count -= abandoned
-        underWay[local] = .max
+        underWay[slice.local] = .max
         return abandoned
     }
 
@@ -152,6 +156,12 @@ struct PendingReplies: ~Copyable {
     mutating func unlistReplicated() {
         guard readsAwaitReplicas else { return }
         waiting.removeAll { underWay[$0] == .max }
+    }
+
+    /// Whether `waiting` and `oldestVersion` agree with the slice's queue.
+    func isCurrent(_ slice: ShardSlice) -> Bool {
+        guard let oldest = slice.answers.first?.version else { return underWay[slice.local] == .max }
+        return underWay[slice.local] == (readsAwaitReplicas ? oldest : .max) && waiting.contains(slice.local)
     }
 
     /// Removes a slice without replies from `waiting`; the last slice takes its index.

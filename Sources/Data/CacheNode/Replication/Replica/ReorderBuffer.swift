@@ -6,6 +6,10 @@ struct ReorderBuffer {
     /// The entries of one stream.
     struct Queue {
         fileprivate var entries: [(sequence: UInt64, body: [UInt8])] = []
+
+        var count: Int { entries.count }
+
+        func isAfter(_ sequence: UInt64) -> Bool { entries.allSatisfy { $0.sequence > sequence } }
     }
 
     /// The number of entries in all streams.
@@ -20,23 +24,25 @@ struct ReorderBuffer {
     }
 
     /// Keeps an entry of `source`, unless it is a duplicate. Returns false if there is no room for it.
-    mutating func hold(_ sequence: UInt64, body: UnsafeRawBufferPointer, in source: inout InStream?) -> Bool {
-        if source?.early.entries.contains(where: { $0.sequence == sequence }) != false { return true }
+    mutating func hold(_ sequence: UInt64, body: UnsafeRawBufferPointer, in source: inout InStream) -> Bool {
+        precondition(sequence > source.applied, "entry \(sequence) is held after entry \(source.applied) was applied")
+        if source.early.entries.contains(where: { $0.sequence == sequence }) { return true }
         guard count < countMax, bytes < bytesMax else { return false }
         count += 1
         bytes += body.count
-        source?.early.entries.append((sequence, Array(body)))
+        source.early.entries.append((sequence, Array(body)))
         return true
     }
 
     /// Removes the entry that follows the last applied one, if it has arrived and `source` is still that stream.
-    mutating func takeNext(of stream: UInt64, from source: inout InStream?) -> [UInt8]? {
-        guard count > 0, source?.id == stream, let applied = source?.applied,
-            let index = source?.early.entries.firstIndex(where: { $0.sequence == applied + 1 })
-        else { return nil }
+    mutating func takeNext(of stream: UInt64, from source: inout InStream) -> [UInt8]? {
+        let next = source.applied + 1
+        guard source.id == stream, let index = source.early.entries.firstIndex(where: { $0.sequence == next }) else {
+            return nil
+        }
+        let body = source.early.entries.remove(at: index).body
         count -= 1
-        let body = source?.early.entries.remove(at: index).body
-        bytes -= body?.count ?? 0
+        bytes -= body.count
         return body
     }
 

@@ -27,28 +27,33 @@ struct ReplicaReading: ~Copyable {
         }
     }
 
-    /// A slice whose stream this node follows.
+    /// A primary's stream that this node follows as an in-sync replica.
+    struct Source: Equatable {
+        let primary: NodeSlot
+        let stream: UInt64
+    }
+
     private struct FollowedSlice {
         /// Nil if this node cannot serve reads of the slice.
-        var primary: NodeSlot?
-        /// The stream's number.
-        var stream: UInt64 = 0
+        var source: Source?
         /// Only permits requested at this time or later cover the slice; nil until the first request.
         var since: Instant?
+
+        var primary: NodeSlot? { source?.primary }
     }
 
     /// Covers a slewed clock during one permit, and a routine correction of the primary's cluster time.
     private static let clockMarginMilliseconds: UInt64 = 100
 
     private let places: UnsafeMutablePointer<FollowedSlice>
-    /// For each slice the slot of the primary whose permit covers it, plus one; 0 where there is none. Looked at by
-    /// every read.
+    /// For each slice the slot of the primary whose permit covers it, plus one; 0 where there is none. Every read
+    /// looks at it.
     private let primaries: UnsafeMutablePointer<NodeSlot>
     private let count: Int
     private let permitMilliseconds: UInt64
     /// By the primary's slot, for every primary that is followed.
     private var permits: UnsafeMutableBufferPointer<Permit>
-    /// Slices that no permit covers yet, and whether there are some for which none was asked for.
+    /// The number of slices that no permit covers yet, and whether some of them have had no request.
     private var uncoveredCount = 0
     private var areAnyNew = false
     /// Permits that were requested until then are void.
@@ -71,7 +76,7 @@ struct ReplicaReading: ~Copyable {
     }
 
     /// Prefetches what `permit` reads of a slice.
-    func prefetch(_ local: Int) { Prefetch.read(primaries + local) }
+    func prefetch(_ local: LocalSlice) { Prefetch.read(primaries + local.offset) }
 
     private mutating func makeRoom(for primary: NodeSlot) {
         guard Int(primary) >= permits.count else { return }
@@ -82,20 +87,22 @@ struct ReplicaReading: ~Copyable {
         permits = larger
     }
 
-    /// Records that this node has the whole slice and follows its primary's stream; `primary` is nil if it does not.
+    func source(_ local: LocalSlice) -> Source? { places[local.offset].source }
+
+    /// Records that this node has the whole slice and follows its primary's stream; `source` is nil if it does not.
     ///
     /// Only permits requested from now on count. Earlier, the primary did not wait for this replica, or did not serve.
-    mutating func follow(_ local: Int, _ primary: NodeSlot?, stream: UInt64) {
-        let old = places[local]
-        if old.primary == primary, old.stream == stream { return }
-        if old.primary != nil, primaries[local] == 0 { uncoveredCount -= 1 }
-        if let primary {
-            makeRoom(for: primary)
+    mutating func follow(_ local: LocalSlice, _ source: Source?) {
+        let old = places[local.offset].source
+        if old == source { return }
+        if old != nil, primaries[local.offset] == 0 { uncoveredCount -= 1 }
+        if let source {
+            makeRoom(for: source.primary)
             uncoveredCount += 1
             areAnyNew = true
         }
-        places[local] = FollowedSlice(primary: primary, stream: stream)
-        primaries[local] = 0
+        places[local.offset] = FollowedSlice(source: source)
+        primaries[local.offset] = 0
     }
 
     /// Returns the primaries from which to request a permit now.
@@ -145,8 +152,8 @@ struct ReplicaReading: ~Copyable {
     }
 
     /// The permit that covers a slice; nil if the read must go to the primary.
-    func permit(_ local: Int, now: Instant) -> UnsafeMutablePointer<Permit>? {
-        let primary = primaries[local]
+    func permit(_ local: LocalSlice, now: Instant) -> UnsafeMutablePointer<Permit>? {
+        let primary = primaries[local.offset]
         guard primary > 0 else {
             want(local)
             return nil
@@ -157,7 +164,7 @@ struct ReplicaReading: ~Copyable {
     }
 
     /// Includes the slice's primary in the next permit request.
-    private func want(_ local: Int) {
-        if let primary = places[local].primary { permits[Int(primary)].isWanted = true }
+    private func want(_ local: LocalSlice) {
+        if let primary = places[local.offset].primary { permits[Int(primary)].isWanted = true }
     }
 }

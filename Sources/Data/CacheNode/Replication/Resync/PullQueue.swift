@@ -28,7 +28,8 @@ struct PullQueue {
     private var waiting: [Resync] = []
     private var urgent: [Resync] = []
     private var requests: [Request] = []
-    /// Those that have not started. After a failover that is thousands of slices at once.
+    /// The comparisons that have not started. After a failover that is thousands of slices at once. The set spans
+    /// all slices of the cluster, so its offsets are slice numbers.
     private var comparisons = SliceSet(slices: Slice.count)
     private var comparisonCount = 0
     private var arrivals = Arrivals()
@@ -55,17 +56,17 @@ struct PullQueue {
 
     mutating func appendComparison(_ slice: Int) {
         remove(slice)
-        comparisons[slice] = true
+        comparisons[LocalSlice(slice, first: 0)] = true
         comparisonCount += 1
     }
 
     func nextComparison(from slice: Int) -> Int? {
-        comparisonCount > 0 && requests.count < Self.requestsMax ? comparisons.first(from: slice) : nil
+        comparisonCount > 0 && requests.count < Self.requestsMax ? comparisons.first(from: slice)?.offset : nil
     }
 
     mutating func remove(_ slice: Int) {
         guard !isIdle else { return }
-        if exchange(&comparisons[slice], with: false) { comparisonCount -= 1 }
+        if exchange(&comparisons[LocalSlice(slice, first: 0)], with: false) { comparisonCount -= 1 }
         waiting.removeAll { $0.slice == slice }
         urgent.removeAll { $0.slice == slice }
         requests.removeAll { $0.resync.slice == slice }

@@ -58,12 +58,6 @@ struct DesiredPlacement {
         }
     }
 
-    /// Whether the log lists this node as an in-sync replica, and the node is not about to leave.
-    func keepsReplica(_ view: SliceView) -> Bool {
-        guard !isStopping, let own = view.own else { return false }
-        return view.row.inSync.contains(own)
-    }
-
     /// The desired owners as slots of the log, starting with the preferred primary. Falls back to the current owners
     /// while the log does not know all desired ones.
     func owners(of slice: Int, _ own: NodeSlot, inSync: SlotSet, _ peers: PeerDirectory) -> SlotList {

@@ -26,12 +26,12 @@ package struct ReplicaProgress: Sendable {
 extension ShardTable {
     package var replicaProgress: ReplicaProgress {
         var all = ReplicaProgress()
-        withEach { all.merge($0.peers.recordedProgress) }
+        withEach { all.merge($0.core.peers.recordedProgress) }
         return all
     }
 
     func recordProgress(of peer: PeerNumber, by worker: UInt16 = 0, now: Instant) {
-        withShard(Int(worker) & (count - 1)) { $0.peers.recordProgress(of: peer, now) }
+        withShard(Int(worker) & (count - 1)) { $0.core.peers.recordProgress(of: peer, now) }
     }
 }
 

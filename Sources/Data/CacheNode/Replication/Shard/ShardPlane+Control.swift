@@ -1,11 +1,82 @@
 import CacheStore
 package import ClusterCore
-import PeerProtocol
+package import PeerProtocol
 package import SliceTable
 
-// The replication plane's commands and queries to a shard.
+// The replication plane's commands to a shard.
 
 extension ShardPlane {
+    // MARK: - This node
+
+    /// Adopts a new generation of this node.
+    package mutating func begin(_ nodeGeneration: NodeGeneration) { core.begin(nodeGeneration) }
+
+    /// Adopts a new ring.
+    package mutating func follow(_ topology: Topology) {
+        core.follow(topology)
+        features.evictions.follow(core.placement)
+    }
+
+    /// Uses the frames of a cluster version from now on.
+    package mutating func adopt(_ version: ClusterVersion) {
+        core.adopt(version)
+        features.evictions.adopt(core.capabilities)
+        let limits = (pulled: core.configuration.pulledResyncsMax, pushed: core.configuration.pushedResyncsMax)
+        primary.resyncs.slots.totalMax = core.capabilities.pullsResyncs ? limits.pulled : limits.pushed
+    }
+
+    package mutating func adopt(_ settings: CacheAsideSettings, _ context: Context) {
+        features.cacheAside.adopt(settings, core, context)
+    }
+
+    /// Records how far the node has applied the log. The slices' views follow.
+    ///
+    /// - Parameter boundary: the first slice whose view follows only under a later hold of the lock.
+    package mutating func noteApplied(_ index: UInt64, logNumber: Int = 0, below boundary: Int? = nil) {
+        core.noteApplied(AppliedLog.Position(index: index, logNumber: logNumber), below: boundary)
+    }
+
+    /// Begins to hand off all slices, and accepts no new ones.
+    package mutating func stop() {
+        core.placement.stop()
+        core.schedule.markAllDue()
+        core.states.stopReading()
+    }
+
+    mutating func setQuarantined(_ isQuarantined: Bool) {
+        core.placement.isQuarantined = isQuarantined
+        core.schedule.markAllDue()
+    }
+
+    /// Makes a checkpoint and stops serving all slices. Both happen under one acquisition of the shard's lock, so the
+    /// checkpoint has every write that this node ever acknowledged.
+    ///
+    /// - Parameter spare: an empty store, which is exchanged for the shard's. Unmapping takes long, so the caller destroys
+    ///   that one after it has released the lock.
+    mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> (image: ShardImage, part: [UInt8]) {
+        let (part, image) = (ShardCheckpoint.encode(core, features.recentWrites, turn.context), core.store.image)
+        if core.configuration.clusterRules.checkpointEndsService {
+            swap(&core.store, &spare)
+            forgetSlices(&turn)
+        }
+        return (image, part)
+    }
+
+    /// See `ShardCheckpoint.restore`.
+    mutating func restore(_ part: Range<Int>, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
+        try ShardCheckpoint.restore(part, from: &reader, &features.recentWrites, &core, now: now)
+    }
+
+    /// Visits the slices that may have been written since the previous call, each with the version of its newest write and
+    /// whether a write still waits for replicas.
+    mutating func newestWrites(_ visit: (_ slice: Int, _ version: UInt64, _ isPending: Bool) -> Void) {
+        for local in core.states.takeWritable() {
+            let slice = core.states[local].number
+            core.counters.visitedSlices += 1
+            visit(slice, core.store.row(slice).pointee.newest, primary.replies.oldestVersion(local) != .max)
+        }
+    }
+
     // MARK: - Members
 
     /// Updates a member's slot in the log's table, whether it is reachable, and whether it is about to stop.
@@ -20,9 +91,9 @@ extension ShardPlane {
         now: Instant
     ) {
         // A fenced member has no slot, and keeps its last recorded status.
-        if let slot { readers.note(slot, isReader: readsReplicas && !isStopping) }
-        let oldSlot = peers.slot(of: peer)
-        let isChanged = peers.update(
+        if let slot { primary.noteReader(slot, isReader: readsReplicas && !isStopping) }
+        let oldSlot = core.peers.slot(of: peer)
+        let isChanged = core.peers.update(
             peer,
             nodeGeneration,
             slot: slot,
@@ -31,147 +102,68 @@ extension ShardPlane {
             isStopping: isStopping || isQuarantined,
             now: now
         )
-        if isChanged, isStopping { notePlannedStop(now: now) }
-        if isChanged { for slot in [oldSlot, slot] { schedule.markDue(peer, slot: slot) } }
+        if isChanged, isStopping { primary.resyncs.slots.notePlannedStop(now: now) }
+        if isChanged { for slot in [oldSlot, slot] { core.schedule.markDue(peer, slot: slot) } }
     }
 
     /// Removes a member's generation that has ended. No more frames can arrive from it.
     package mutating func forgetPeer(_ peer: PeerNumber, _ turn: inout Turn) {
-        peers.markUnreachable(peer)
+        core.peers.markUnreachable(peer)
         interrupt(peer, &turn)
-        schedule.markDue(peer, slot: peers.slot(of: peer))
-        peers.remove(peer)
+        core.schedule.markDue(peer, slot: core.peers.slot(of: peer))
+        core.peers.remove(peer)
     }
 
-    /// This shard's replication statistics for a member; empty once its generation has ended.
-    package func statistics(of peer: PeerNumber) -> PeerStatistics { peers.statistics(of: peer) }
-
-    /// A connection with a member has closed. Frames in either direction may be lost, so all streams with it restart.
+    /// Restarts all streams with a member after a connection has closed. Frames in either direction may be lost.
     package mutating func interrupt(_ peer: PeerNumber, _ turn: inout Turn) {
-        guard let node = peers[peer]?.nodeGeneration.node else { return }
-        let mayHaveStreams = peers.takeStreams(to: peer)
-        for local in roles.involved where (mayHaveStreams && roles.leads(local)) || accesses.source(local) == peer {
-            let state = states + local
-            let slice = slices.lowerBound + local
-            if state.pointee.source?.peer == peer { state.pointee.keeper.noteBreak(of: node, now: turn.now.instant) }
-            guard let index = state.pointee.streams.all.firstIndex(where: { $0.peer == peer }) else { continue }
-            end(slice, stream: index)
-            settle(slice, &turn)
-        }
-    }
-
-    /// Resets all slices when the node joins another log, in which its former roles and items are invalid.
-    package mutating func forgetSlices(_ turn: inout Turn) {
-        for slice in slices {
-            lose(slice, &turn)
-            leaveStream(slice)
-            states[slice - slices.lowerBound] = SliceState()
-            requests.restart(slice, at: Instant(nanoseconds: 0))
-            refreshService(slice - slices.lowerBound)
-        }
-        // The new log has different slots and indices.
-        reading = ReplicaReading(slices: slices.count, configuration)
-        readers = ReaderWatch(configuration)
-    }
-
-    /// Returns whether something waits for a lease renewal, and clears the flag.
-    package mutating func takeWantsLease() -> Bool { peers.takeWantsLease() }
-
-    /// The log entry that the slice proposes, if any.
-    package func proposal(of slice: Int) -> ServingState.Proposal? {
-        states[slice - slices.lowerBound].keeper.proposal
-    }
-
-    // MARK: - Late replicas
-
-    /// Takes `ShardTable.replicaProgress`.
-    package mutating func adopt(_ progress: ReplicaProgress) { peers.adopt(progress) }
-
-    /// A member was late for some slice of this node. For a while, replies wait only briefly for it.
-    package mutating func noteLate(_ peer: PeerNumber, now: Instant) { peers.noteLate(peer, now: now) }
-
-    /// Visits slices of which this node's replica may lack writes that clients have seen.
-    package func doubtful(_ now: Instant, _ visit: (Int) -> Void) {
-        for local in 0..<slices.count {
-            let state = states + local
-            // A reachable member counts as heard from just now.
-            let isDoubtful = state.pointee.keeper.isDoubtful(
-                state.pointee.view,
-                after: configuration.writeDeadlineMilliseconds
-            ) { peers.lastHeard(from: $0, now: now) }
-            if isDoubtful { visit(slices.lowerBound + local) }
-        }
-    }
-
-    // MARK: - What operators see
-
-    /// Counts of this shard's slices and items.
-    package struct Census: Counts, Equatable {
-        package var primaries = 0
-        package var storedSlices = 0
-        package var settled = 0
-        package var moving = 0
-        package var underReplicated = 0
-        /// Slices for which the log names this node in any way.
-        package var engaged = 0
-
-        package init() {}
-    }
-
-    /// The longest that an answer has waited for replicas.
-    package var longestPauseNanoseconds: UInt64 { replies.longestWaitNanoseconds }
-
-    func takeCensus(_ topology: Topology, _ desiredOwnerCount: Int) -> Census {
-        var census = Census()
-        for local in roles.involved {
-            if roles.isEngaged(local) { census.engaged += 1 }
-            if roles.isReplica(local) { census.storedSlices += 1 }
-            guard services.epoch(local) > 0 else { continue }
-            census.primaries += 1
-            if roles.inSyncCount(local) < desiredOwnerCount { census.underReplicated += 1 }
-            let isFirst = topology.desired[(slices.lowerBound + local) * topology.ownerCount] == topology.own
-            if resyncs.isResyncing(local) || roles.isComparing(local) || !isFirst || !roles.isPrimary(local) {
-                census.moving += 1
-            } else if roles.inSyncCount(local) >= desiredOwnerCount {
-                census.settled += 1
+        guard let node = core.peers[peer]?.nodeGeneration.node else { return }
+        let mayHaveStreams = core.peers.takeStreams(to: peer)
+        for local in core.states.involved {
+            let slice = core.states[local]
+            if core.states.source(local) == peer {
+                slice.noteBreak(of: node, now: turn.now.instant)
+            } else if !mayHaveStreams || !core.states.roles(local).contains(.leads) {
+                continue
             }
-        }
-        return census
-    }
-
-    /// Describes this node's role in the slice, for simulator traces.
-    package func describe(_ slice: Int) -> String {
-        let state = states[slice - slices.lowerBound]
-        let row = state.view.row
-        return "own \(state.view.own.map { "\($0)" } ?? "-"), serves \(state.keeper.servingEpoch), row \(row.epoch): "
-            + "holder \(row.primary.map { "\($0)" } ?? "-"), previous \(row.previous.map { "\($0)" } ?? "-"), "
-            + "copies \(row.inSync.slots)\(state.view.areEarlierOver ? "" : ", earlier ones not over"), streams \(state.streams.all.map { "\($0.replica):\($0.isResyncing ? "l" : "f")" }), "
-            + "proposal \(state.keeper.proposal.map { "\($0.kind) \($0.replica)" } ?? "-"), "
-            + "source \(state.source.map { "\($0.peer.value)\($0.resync == nil ? "" : " l")" } ?? "-"), "
-            + "mark \(state.keeper.watermark.position), answers \(state.answers.count), due \(schedule[slice - slices.lowerBound].rawValue), "
-            + "peers \(peers.members.sorted { $0.key < $1.key }.map { "\($0.key.value):\($0.value.slot.map { "\($0)" } ?? "-")\($0.value.isReachable ? "" : " away")" })"
-    }
-
-    /// Visits every slice that this node serves, with its epoch.
-    package func servedSlices(_ visit: (Int, UInt32) -> Void) {
-        for local in 0..<slices.count where services.epoch(local) != 0 {
-            visit(slices.lowerBound + local, services.epoch(local))
+            guard let index = slice.state.streams.all.firstIndex(where: { $0.peer == peer }) else { continue }
+            let change = slice.beginChange()
+            change.state.endStream(at: index)
+            reconcile(change, &turn)
         }
     }
 
-    /// Whether this node serves the slice, given a lease.
-    package func serves(_ slice: Int) -> Bool { services.epoch(slice - slices.lowerBound) > 0 }
+    /// Records that a member was late for some slice of this node. For a while, replies wait only briefly for it.
+    package mutating func noteLate(_ peer: PeerNumber, now: Instant) { core.peers.noteLate(peer, now: now) }
 
-    /// The replicas that the slice's writes wait for; nil where this node does not serve it.
-    package func replicas(of slice: Int) -> [PeerNumber]? {
-        let local = slice - slices.lowerBound
-        guard services.epoch(local) > 0 else { return nil }
-        return states[local].keeper.awaitedReplicas(states[local].view).map { peers[slot: $0].number }
+    // MARK: - Reads at replicas
+
+    /// Records that the node has applied all that a quorum of voters had stored after the round began.
+    package mutating func confirmRound(_ number: UInt64) { replica.failover.confirm(number) }
+
+    /// The primaries from which to request a permit, because clients read their slices here.
+    package mutating func beginReadRequest(now: Instant) -> [NodeSlot] { core.states.beginPermitRequest(now: now) }
+
+    package mutating func take(_ permit: ReadPermit, from primary: NodeSlot) { core.states.take(permit, from: primary) }
+
+    /// Voids the read permits that were requested until now, which may have run out during a pause.
+    package mutating func voidReadPermits(now: Instant) { core.states.voidPermits(now: now) }
+
+    /// See `PrimarySide.permitReads`.
+    package mutating func permitReads(at replica: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
+        primary.permitReads(at: replica, appliedIndex: appliedIndex, core, now)
     }
 
-    /// Whether this node has all that the slice's primary has.
-    package func isEqual(_ slice: Int) -> Bool {
-        let state = states + (slice - slices.lowerBound)
-        return state.pointee.source.map { $0.resync == nil } ?? false
+    /// Records that a replica has applied the log up to an index. Replies no longer wait for it where it knows of its
+    /// removal.
+    package mutating func noteReader(_ replica: NodeSlot, appliedIndex: UInt64, _ turn: inout Turn) {
+        for slice in primary.noteReader(replica, appliedIndex: appliedIndex) {
+            reconcile(core.slice(slice).beginChange(), &turn)
+        }
+    }
+
+    /// Whether the log takes the slice from this node, which may have answered reads of it.
+    package func isLeaving(_ slice: Int, _ view: SliceView) -> Bool {
+        guard case .nearest = core.configuration.reads, let own = view.own else { return false }
+        return core.slice(slice).view.row.inSync.contains(own) && !view.isInSync
     }
 }

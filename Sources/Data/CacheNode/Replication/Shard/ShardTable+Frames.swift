@@ -40,15 +40,23 @@ extension ShardTable {
                 hash: { frame[$0] },
                 { shard, range in
                     shard.receive(frame, range, from: peer)
-                    if case .nearest = reads { shard.sampleReplicaReads(frame, range, now: turn.now) }
+                    if case .nearest = reads {
+                        shard.features.sampling.sampleReplicaReads(frame, range, shard.core, now: turn.now)
+                    }
                 }
             )
         case .evictions:
             let frame = try EvictionsFrame(body)
-            inRuns(count: frame.count, hash: { frame[$0].hash }, { $0.receive(frame, $1, from: peer, &turn) })
+            inRuns(
+                count: frame.count,
+                hash: { frame[$0].hash },
+                { SharedEvictions.receive(frame, $1, from: peer, &$0.features.disk, &$0.core, &turn) }
+            )
         case .repair:
             let frame = try RepairFrame(body)
-            withShard(index(of: Slice.index(of: frame.wanted.hash))) { $0.receive(frame, from: peer, &turn) }
+            withShard(index(of: Slice.index(of: frame.wanted.hash))) {
+                $0.features.disk.receive(frame, from: peer, &$0.core, &turn)
+            }
         default:
             return false
         }

@@ -98,12 +98,13 @@ package final class ShardTable: @unchecked Sendable {
             shard(index(of: slice)).pointee.store.noteUnsaved(count, of: slice)
         }
         for slice in 0..<Slice.count {
-            let state = shard(index(of: slice)).pointee.states + slice % size
             if origin.isRecovered {
-                state.pointee.markRecovered(configuration.rules)
+                shard(index(of: slice)).pointee.core.inherit(slice) { $0.markRecovered(configuration.rules) }
             } else if pool.hasLostDisk, disk != nil {
                 // With an equal watermark, no resync would bring the lost items back. Without a disk they would not fit.
-                state.pointee.keeper.stopCounting(as: origin.nodeGeneration)
+                shard(index(of: slice)).pointee.core.inherit(slice) {
+                    $0.keeper.stopCounting(as: origin.nodeGeneration)
+                }
             }
         }
     }

@@ -1,6 +1,6 @@
 import CacheStore
 
-/// One value for each slice of a shard, indexed by the slice's offset in the shard (`local`). Indices are not checked.
+/// One value for each slice of a shard, indexed by `LocalSlice`. Indices are not checked.
 ///
 /// A `SliceState` spans several cache lines. Values that every request reads, or that are scanned for all slices, are
 /// stored densely in columns instead.
@@ -21,9 +21,9 @@ struct SliceColumn<Value>: ~Copyable {
         values.deallocate()
     }
 
-    subscript(local: Int) -> Value {
-        @inline(__always) get { values[local] }
-        @inline(__always) set { values[local] = newValue }
+    subscript(local: LocalSlice) -> Value {
+        @inline(__always) get { values[local.offset] }
+        @inline(__always) set { values[local.offset] = newValue }
     }
 
     /// Valid as long as the column exists.
@@ -31,5 +31,5 @@ struct SliceColumn<Value>: ~Copyable {
     var baseAddress: UnsafePointer<Value> { UnsafePointer(values) }
 
     @inline(__always)
-    func prefetch(_ local: Int) { Prefetch.read(values + local) }
+    func prefetch(_ local: LocalSlice) { Prefetch.read(values + local.offset) }
 }

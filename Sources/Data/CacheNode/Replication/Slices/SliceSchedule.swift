@@ -13,8 +13,9 @@ struct SliceSchedule: ~Copyable {
 
     /// A tick's progress through the slices.
     struct Pass {
-        /// Otherwise it visits only the slices that wait for something.
+        /// If false, the pass visits only the slices that wait for something.
         let visitsAll: Bool
+        /// The offset at which the next step starts.
         var start = 0
     }
 
@@ -31,7 +32,7 @@ struct SliceSchedule: ~Copyable {
     private var dueCount = 0
     /// How many wait for a resync slot, and where the search for the next one starts.
     private(set) var queuedCount = 0
-    private var queueCursor = 0
+    private var queueCursor = LocalSlice(offset: 0)
     /// The node's own state has changed, so the next tick visits all slices.
     private var areAllDue = false
     /// Whether the node had a lease at every visit of a slice since the last tick.
@@ -44,7 +45,7 @@ struct SliceSchedule: ~Copyable {
 
     var isIdle: Bool { dueCount == 0 && !areAllDue && changedPeers.numbers.isEmpty }
 
-    subscript(local: Int) -> Waiting {
+    subscript(local: LocalSlice) -> Waiting {
         get { due[local] }
         set {
             dueCount += (newValue == .nothing ? 0 : 1) - (due[local] == .nothing ? 0 : 1)
@@ -53,6 +54,9 @@ struct SliceSchedule: ~Copyable {
             waiting[local] = newValue != .nothing
         }
     }
+
+    /// Whether the next tick has no reason to refresh the slice.
+    func isSettled(_ local: LocalSlice) -> Bool { !areAllDue && changedPeers.numbers.isEmpty && due[local] != .time }
 
     mutating func markAllDue() { areAllDue = true }
 
@@ -76,19 +80,21 @@ struct SliceSchedule: ~Copyable {
     }
 
     /// The next slice that waits for a resync slot, going round the shard.
-    mutating func nextQueued() -> Int? {
+    mutating func nextQueued() -> LocalSlice? {
         guard queuedCount > 0 else { return nil }
-        repeat { queueCursor = queueCursor + 1 == due.count ? 0 : queueCursor + 1 } while due[queueCursor] != .place
+        repeat {
+            queueCursor = LocalSlice(offset: (queueCursor.offset + 1) % due.count)
+        } while due[queueCursor] != .place
         return queueCursor
     }
 
-    /// The first slice from `start` on that waits for time or, if `mayResync`, for a resync slot.
-    func nextDue(from start: Int, mayResync: Bool) -> Int? {
+    /// The first slice from the offset `start` on that waits for time or, if `mayResync`, for a resync slot.
+    func nextDue(from start: Int, mayResync: Bool) -> LocalSlice? {
         guard dueCount > 0 else { return nil }
         var start = start
         while let local = waiting.first(from: start) {
             if mayResync || due[local] == .time { return local }
-            start = local + 1
+            start = local.offset + 1
         }
         return nil
     }

@@ -1,12 +1,12 @@
-/// Some of a shard's slices, by their offsets. Iteration is in order, and skips 64 absent slices at a time.
+/// Some of a shard's slices. Iteration is in order, and skips 64 absent slices at a time.
 struct SliceSet: Sequence {
     struct Iterator: IteratorProtocol {
         fileprivate let set: SliceSet
         fileprivate var start = 0
 
-        mutating func next() -> Int? {
+        mutating func next() -> LocalSlice? {
             guard let local = set.first(from: start) else { return nil }
-            start = local + 1
+            start = local.offset + 1
             return local
         }
     }
@@ -16,16 +16,17 @@ struct SliceSet: Sequence {
     /// An empty set.
     init(slices: Int) { words = Array(repeating: 0, count: (slices + 63) / 64) }
 
-    subscript(local: Int) -> Bool {
-        get { words[local >> 6] & (1 &<< UInt64(local)) != 0 }
-        set { if newValue != self[local] { words[local >> 6] ^= 1 &<< UInt64(local) } }
+    subscript(local: LocalSlice) -> Bool {
+        get { words[local.offset >> 6] & (1 &<< UInt64(local.offset)) != 0 }
+        set { if newValue != self[local] { words[local.offset >> 6] ^= 1 &<< UInt64(local.offset) } }
     }
 
-    /// The lowest member that is at least `start`.
-    func first(from start: Int) -> Int? {
+    /// The first member whose offset is at least `start`.
+    func first(from start: Int) -> LocalSlice? {
         var (index, mask) = (start >> 6, UInt64.max &<< UInt64(start))
         while index < words.count {
-            if words[index] & mask != 0 { return index << 6 + (words[index] & mask).trailingZeroBitCount }
+            let word = words[index] & mask
+            if word != 0 { return LocalSlice(offset: index << 6 + word.trailingZeroBitCount) }
             (index, mask) = (index + 1, .max)
         }
         return nil

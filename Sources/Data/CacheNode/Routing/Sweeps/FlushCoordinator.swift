@@ -114,7 +114,7 @@ private struct Flush<Tag> {
         }
         switch execution {
         case .done: change(slice, to: .flushed)
-        case .pending: change(slice, to: .here)
+        case .awaitsReplicas: change(slice, to: .here)
         case .elsewhere: break
         }
         return looked

@@ -1,0 +1,175 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+// The repair of items that a disk has lost, from cluster version 4 on.
+//
+// Problem. An eviction would spread to the healthy replicas. Dropping the item silently is no better: `add` would grant a
+// lock that is held, and the next inventory would delete the other copies.
+//
+// Idea. The item keeps its stub, so the node still knows its hash and version, and fetches that version from another node of
+// the slice. Requests for the key wait meanwhile. A copy replaces only the stub of its own version, so responses may come
+// late, twice or never. The slice stays where it is; moving slices off a disk that keeps failing is the quarantine's job.
+
+/// Fetches a shard's lost items from other nodes, and supplies theirs.
+struct ItemRepairer {
+    /// A replica that has been dropped for being late still has the item, but is asked only so often.
+    private static var attemptsAtDroppedReplicas: Int { 10 }
+
+    private var repairs = ItemRepairs()
+
+    var isIdle: Bool { repairs.isEmpty }
+
+    // MARK: - The node that has lost an item
+
+    /// Handles a record that cannot be read. Its item is repaired if another node may have it, and else evicted. Where
+    /// the cluster has no repairs, a replica does not make its primary evict too, but asks for the item.
+    ///
+    /// - Returns: whether its reads miss from now on. They do not if the record was merely outdated.
+    func discard(unreadable item: DiskItem, _ core: inout ShardCore, now: Now) -> Bool {
+        let (slice, wasOnDisk) = (core.slice(ofKey: item.hash), core.store.isOnDisk(hash: item.hash, now: now))
+        let isServed = core.serves(slice.number)
+        core.store.discard(unreadable: item, isMissing: !isServed && slice.view.isInSync && slice.isComplete, now: now)
+        if let lost = core.store.lostItem(hash: item.hash, now: now) { evictIfLastCopy(lost, &core, now: now) }
+        return isServed && wasOnDisk && !core.store.isOnDisk(hash: item.hash, now: now)
+    }
+
+    /// Asks another node for the item of a hash, if that is lost. Returns whether it was.
+    @inline(never)
+    @discardableResult
+    mutating func repair(_ hash: UInt64, _ core: inout ShardCore, _ turn: inout Turn) -> Bool {
+        let now = turn.now
+        let lost = core.store.lostItem(hash: hash, now: now)
+        guard let item = lost, !evictIfLastCopy(item, &core, now: now), case let sources = sources(of: item, core),
+            !sources.isEmpty
+        else {
+            repairs.end(hash)
+            return lost != nil
+        }
+        repairs.begin(item)
+        // A replica would deny having a write that is still on its way.
+        let oldestPending = core.slice(ofKey: hash).answers.first?.version ?? .max
+        guard let repair = repairs[item], repair.dueAt <= now.instant, item.version < oldestPending else { return true }
+        repairs.noteRequest(hash, now: now.instant)
+        let (peer, stream) = sources[repair.attempts % sources.count]
+        guard let stream else { return true }
+        let request = RepairFrame(.request, stream: stream, InventoryEntry(hash: hash, version: item.version))
+        turn.send(to: .peer(peer)) { request.append(to: &$0) }
+        return true
+    }
+
+    /// Has the next tick ask for an item that no client waits for, if there is room.
+    mutating func beginInBackground(_ item: LostItem) { if repairs.hasRoomForBackground { repairs.begin(item) } }
+
+    /// Repeats requests, and repairs what the sweep has found. A disk that is behind would lose one item for each.
+    @inline(never)
+    mutating func advance(_ core: inout ShardCore, _ turn: inout Turn) {
+        for hash in repairs.dueHashes(now: turn.now.instant) { repair(hash, &core, &turn) }
+        while repairs.hasRoomForBackground, let hash = core.store.takeLostHash() {
+            if core.store.disk?.keepsUp == true, core.configuration.rules.repairsInBackground {
+                repair(hash, &core, &turn)
+            } else if let item = core.store.lostItem(hash: hash, now: turn.now) {
+                evictIfLastCopy(item, &core, now: turn.now)
+            }
+        }
+    }
+
+    /// A primary evicts a lost item once no replica is left to ask. Returns whether it did.
+    @discardableResult
+    private func evictIfLastCopy(_ item: LostItem, _ core: inout ShardCore, now: Now) -> Bool {
+        guard Self.decidesContent(of: core.slice(ofKey: item.hash)), sources(of: item, core).isEmpty else {
+            return false
+        }
+        core.store.evict(item, followsPeer: false, now: now)
+        return true
+    }
+
+    /// Whether this node serves the slice, or prepares to.
+    private static func decidesContent(of slice: ShardSlice) -> Bool {
+        slice.servingEpoch > 0 || !slice.state.streams.all.isEmpty
+    }
+
+    /// The nodes that may have the item. An in-sync replica without a stream is waited for, until it has one or is dropped.
+    private func sources(of item: LostItem, _ core: borrowing ShardCore) -> [(peer: PeerNumber, stream: UInt64?)] {
+        guard core.store.repairsLostItems else { return [] }
+        let (slice, repair) = (core.slice(ofKey: item.hash), repairs[item])
+        guard Self.decidesContent(of: slice) else {
+            guard let source = slice.state.source, source.resync == nil else { return [] }
+            return [(source.peer, source.id)]
+        }
+        let (awaited, streams) = (slice.awaitedReplicas, slice.state.streams.all)
+        var sources: [(peer: PeerNumber, stream: UInt64?)] = []
+        for replica in awaited {
+            sources.append((core.peers[slot: replica].number, streams.first { $0.replica == replica }?.id))
+        }
+        if repair?.attempts ?? 0 < Self.attemptsAtDroppedReplicas {
+            for stream in streams where !stream.isResyncing && !awaited.contains(stream.replica) {
+                sources.append((stream.peer, stream.id))
+            }
+        }
+        return sources.filter { repair?.lacking.contains($0.peer) != true }
+    }
+
+    // MARK: - Frames
+
+    /// Handles a request or a response. Returns the item whose record has to be read before a request can be answered.
+    mutating func receive(
+        _ frame: RepairFrame,
+        from peer: PeerNumber,
+        records: DiskBatch?,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) -> DiskItem? {
+        let (hash, slice, now) = (frame.wanted.hash, core.slice(ofKey: frame.wanted.hash), turn.now)
+        let isPrimary = Self.decidesContent(of: slice)
+        // Another branch of the log may have given the version to a different value.
+        guard
+            isPrimary ? slice.stream(frame.stream, to: peer) != nil : slice.follows(frame.stream, of: peer, core.peers)
+        else {
+            return nil
+        }
+        if frame.step == .request {
+            return supply(frame, to: peer, isPrimary: isPrimary, records: records, &core, &turn)
+        }
+        guard let lost = core.store.lostItem(hash: hash, now: now), lost.version == frame.wanted.version else {
+            return nil
+        }
+        if let item = frame.item {
+            if KeyHash.hash(item.key) == hash { core.store.repair(item.view(hash: hash), now: now) }
+        } else if isPrimary {
+            repairs.noteLacking(lost, at: peer)
+        } else {
+            core.store.evict(lost, followsPeer: true, now: now)
+        }
+        repair(hash, &core, &turn)
+        return nil
+    }
+
+    private mutating func supply(
+        _ frame: RepairFrame,
+        to peer: PeerNumber,
+        isPrimary: Bool,
+        records: DiskBatch?,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) -> DiskItem? {
+        let (wanted, now) = (frame.wanted, turn.now)
+        if turn.isCongested(peer, limit: AccessReports.backlogBytesMax) { return nil }
+        if isPrimary, repair(wanted.hash, &core, &turn) { return nil }
+        let loaded = records?[wanted.hash].flatMap { core.store.item(in: $0, now: now) }
+        if loaded == nil, let item = core.store.diskItem(hash: wanted.hash, now: now), item.version == wanted.version {
+            return item
+        }
+        var (found, hasChanged) = (nil as ItemView?, false)
+        core.store.visit(hash: wanted.hash, now: now) { item in
+            if item.version == wanted.version, !item.isTombstone { found = item.isOnDisk ? loaded : item }
+            if item.version > wanted.version { hasChanged = true }
+        }
+        // The stream brings that change, which may build on the stub.
+        if found == nil, isPrimary, hasChanged { return nil }
+        let response = RepairFrame(found == nil ? .lacking : .found, stream: frame.stream, wanted)
+        turn.send(to: .peer(peer)) { buffer in response.append(to: &buffer) { found?.append(to: &$0) } }
+        return nil
+    }
+}

@@ -1,0 +1,49 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+
+/// Whether an item was written before a kept delete, which comes late after an outage.
+///
+/// The item's version has the cluster time of its write. The delete is dated twice: by the coordinator's cluster time when it
+/// arrived, and by its age. A drifting clock, a pause and a correction of the cluster time each make only one of the two too
+/// late, so the earlier one counts.
+enum ItemAge {
+    /// The item is older than the delete, or there is none.
+    case older
+    case doubtful
+    case newer
+
+    /// How far the cluster times of two serving nodes may differ.
+    private static let clockUncertaintyMilliseconds: UInt64 = 250
+
+    /// - Parameter delay: for how long the delete may have been on its way since its age was taken.
+    static func relative(
+        to delete: RequestFrame,
+        hash: UInt64,
+        delay: UInt64,
+        _ core: borrowing ShardCore,
+        _ now: Now
+    ) -> ItemAge {
+        guard core.configuration.rules.keptDeletesSpareNewerItems,
+            let item = core.store.peekItem(hash: hash, key: delete.key, now: now)
+        else { return .older }
+        let (written, margin) = (item.version >> 16, clockUncertaintyMilliseconds)
+        let (age, byStamp) = (UInt64(delete.abandonedAgeMilliseconds), delete.receivedAtUnixMilliseconds)
+        let byAge = now.unixMilliseconds - min(now.unixMilliseconds, age)
+        // A later stamp does not confirm the age, whose clock may then have been slow.
+        let drift = min(byStamp - min(byStamp, byAge), ClockRates.atMost(age) - age)
+        if written + margin < byStamp, written + margin + drift + delay < byAge { return .older }
+        // After the cluster time was set back, versions are ahead of it and date nothing.
+        let isDated = written <= now.unixMilliseconds + margin
+        return isDated && written - min(written, margin) > max(byStamp, byAge) ? .newer : .doubtful
+    }
+
+    /// Whether a kept delete has to leave its key's item alone. It counts the doubtful cases.
+    @inline(never)
+    static func sparesItem(from delete: RequestFrame, hash: UInt64, _ core: inout ShardCore, _ context: Context) -> Bool
+    {
+        let age = relative(to: delete, hash: hash, delay: delete.delay(context), core, context.now)
+        if age == .doubtful { core.counters.doubtfulDeletes += 1 }
+        return age != .older
+    }
+}

@@ -1,0 +1,63 @@
+import ClusterCore
+import SliceTable
+
+extension SliceKeeper.Situation {
+    /// Gathers what a slice's keeper needs for its next step.
+    ///
+    /// - Parameters:
+    ///   - mayResync: whether a resync slot is free.
+    ///   - waiting: gets what the slice waits for, if an offer has to be made or answered later.
+    init(
+        _ slice: ShardSlice,
+        _ own: NodeSlot,
+        mayResync: Bool,
+        _ waiting: inout SliceSchedule.Waiting,
+        _ core: inout ShardCore,
+        _ context: Context
+    ) {
+        let (inSync, now, awaitsReaders) = (slice.view.row.inSync, context.now.instant, slice.state.awaitsReaders)
+        let owners = core.placement.owners(of: slice.number, own, inSync: inSync, core.peers)
+        var (reachable, late, stopping, progressing) = (SlotList(), SlotList(), SlotList(), SlotList())
+        func classify(_ slot: NodeSlot, _ peer: PeerDirectory.SlotMember, hasSlot: Bool) {
+            guard slot != own, peer.number != .none else { return }
+            if peer.isLate { late.append(slot) }
+            if peer.isStopping { stopping.append(slot) }
+            guard peer.isReachable else { return }
+            if !hasSlot {
+                if waiting == .nothing { waiting = .place }
+            } else if slice.state.streams.mayOffer(now: now) {
+                reachable.append(slot)
+            } else {
+                waiting = .time
+            }
+        }
+        // In-sync replicas do not wait for a resync slot, because writes wait for them.
+        for slot in inSync { classify(slot, core.peers[slot: slot], hasSlot: true) }
+        for slot in owners where !inSync.contains(slot) && !core.peers[slot: slot].isStopping {
+            classify(slot, core.peers[slot: slot], hasSlot: mayResync)
+        }
+        if slice.state.streams.hasOpenOffer { waiting = .time }
+        // While replies wait for a read permit to expire, the replicas are not to blame.
+        let isLate = ReplicaDeadlines.isOverdue(slice, &core.peers, context) && !awaitsReaders
+        let waited = awaitsReaders ? 0 : slice.answers.first.map { now.milliseconds(since: $0.since) } ?? 0
+        if !context.mayServe { core.schedule.noteMissingLease() }
+        if !slice.answers.isEmpty, isLate || !late.isEmpty {
+            for slot in slice.awaitedReplicas where core.peers.isProgressing(slot, waited: waited, context) {
+                progressing.append(slot)
+            }
+        }
+        self.init(
+            owners: owners,
+            hasLease: context.mayServe,
+            hasUnanswered: !slice.answers.isEmpty,
+            isLate: isLate,
+            late: late,
+            progressing: progressing,
+            hasWaited: waited >= core.configuration.lateDeadlineMilliseconds,
+            appliedIndex: core.applied[slice.number].index,
+            reachable: reachable,
+            stopping: stopping,
+            comparing: core.placement.isHandingOff ? SlotList() : slice.state.streams.comparingReplicas
+        )
+    }
+}

@@ -1,0 +1,259 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+
+/// The replica's side of a shard's resyncs and comparisons. `ResyncServer` describes both.
+struct ResyncPuller {
+    private(set) var pulls = PullQueue()
+
+    mutating func takeArrivals() -> PullQueue.Arrivals { pulls.takeArrivals() }
+
+    /// Forgets the requests of a slice whose stream ends.
+    mutating func cancel(_ slice: ShardSlice) { pulls.remove(slice.number) }
+
+    // MARK: - Requests
+
+    /// Starts the resync of an accepted stream. If writes wait for this replica, the first part is requested at once.
+    mutating func begin(
+        _ offer: StreamOffer,
+        _ slice: ShardSlice,
+        _ target: Turn.Target,
+        _ evictions: inout SharedEvictions,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) {
+        let resync = PullQueue.Resync(slice: slice.number, stream: offer.stream)
+        if offer.size == nil {
+            core.store.beginFollowing(slice: slice.number)
+            let inventory = ResyncReceiver.inventory(
+                of: slice.number,
+                in: core.store,
+                countMax: core.configuration.inventoryMax,
+                now: turn.now
+            )
+            turn.send(to: target) {
+                SliceMessage.resyncRequest(slice: slice.number, stream: offer.stream, inventory: inventory).append(
+                    to: &$0
+                )
+            }
+        } else if slice.view.isInSync {
+            pull(resync, target, &evictions, &core, &turn)
+        } else {
+            pulls.append(resync)
+            turn.send(to: target) {
+                SliceMessage.pull(slice: slice.number, stream: offer.stream, PullRequest(bytesMax: 0)).append(to: &$0)
+            }
+        }
+    }
+
+    /// Asks for parts while `allowance` is positive, and subtracts their bytes from it. Comparisons get what resyncs leave.
+    mutating func pullParts(
+        allowance: inout Int,
+        _ evictions: inout SharedEvictions,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) {
+        for _ in 0..<pulls.resyncCount {
+            guard let resync = pulls.takeNext(hasRoom: allowance > 0) else { return }
+            guard let source = core.slice(resync.slice).state.source?.peer, let peer = core.peers[source] else {
+                continue
+            }
+            if peer.isReachable {
+                allowance -= pull(resync, .peer(source), &evictions, &core, &turn)
+            } else {
+                pulls.append(resync)
+            }
+        }
+        var start = core.slices.lowerBound
+        while allowance > 0, let number = pulls.nextComparison(from: start) {
+            start = number + 1
+            let slice = core.slice(number)
+            guard let source = slice.state.source, slice.follows(source.id, of: source.peer, core.peers) else {
+                pulls.remove(number)
+                continue
+            }
+            guard core.peers[source.peer]?.isReachable == true else { continue }
+            pulls.remove(number)
+            allowance -= pull(
+                PullQueue.Resync(slice: number, stream: source.id),
+                .peer(source.peer),
+                &evictions,
+                &core,
+                &turn
+            )
+        }
+    }
+
+    /// Frees the window of requests that will get no reply.
+    mutating func expirePulls(_ core: borrowing ShardCore, now: Instant) {
+        guard !pulls.isIdle else { return }
+        pulls.expire(after: core.configuration.pullMilliseconds, now: now) { resync in
+            guard let peer = core.slice(resync.slice).state.source?.peer else { return true }
+            return core.peers[peer]?.isReachable != true
+        }
+    }
+
+    /// Asks for the next part of a resync or a comparison. Returns the bytes that were asked for.
+    @discardableResult
+    private mutating func pull(
+        _ resync: PullQueue.Resync,
+        _ target: Turn.Target,
+        _ evictions: inout SharedEvictions,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) -> Int {
+        let (slice, now, inventoryMax) = (core.slice(resync.slice), turn.now, core.configuration.inventoryMax)
+        guard slice.state.source?.id == resync.stream else { return 0 }
+        core.store.beginFollowing(slice: slice.number)
+        // The inventory leaves out what a due flush has taken, so that must never return.
+        if !slice.isComplete { core.store.settle(slice: slice.number, now: now) }
+        let request: PullRequest
+        if let progress = slice.state.source?.resync?.progress {
+            let bytes = progress.bytesWanted(atMost: core.configuration.snapshotBytesMax)
+            request = progress.request(
+                of: slice.number,
+                in: core.store,
+                bytesMax: bytes,
+                inventoryMax: inventoryMax,
+                now: now
+            )
+        } else if let comparison = slice.state.source?.comparison {
+            // Without these reports, the primary would send an item again, and then evict it.
+            evictions.send(&core, &turn)
+            request = comparison.request(of: slice.number, in: core.store, inventoryMax: inventoryMax, now: now)
+        } else {
+            return 0
+        }
+        turn.send(to: target) { SliceMessage.pull(slice: slice.number, stream: resync.stream, request).append(to: &$0) }
+        pulls.noteRequest(resync, bytes: Int(request.bytesMax), now: now.instant)
+        return Int(request.bytesMax)
+    }
+
+    // MARK: - Content
+
+    /// Removes before it stores, and compacts before it evicts, so that a full replica loses nothing that fits.
+    mutating func applyPart(
+        _ reader: inout ByteReader,
+        _ slice: ShardSlice,
+        _ core: inout ShardCore,
+        _ now: Now
+    ) throws(MalformedBytes) {
+        let bytes = reader.remaining
+        let part = try ResyncPart(&reader)
+        guard let stream = slice.state.source?.id, slice.isComplete || slice.state.source?.resync?.progress != nil
+        else {
+            throw MalformedBytes()
+        }
+        var removals = ByteReader(part.removals)
+        while removals.remaining > 0 {
+            let hash = try removals.integer(UInt64.self)
+            guard Slice.index(of: hash) == slice.number else { throw MalformedBytes() }
+            if core.configuration.rules.resyncDropsSurplus { core.store.remove(hash: hash) }
+        }
+        core.store.prefersCompaction = true
+        defer { core.store.prefersCompaction = false }
+        var items = ByteReader(part.items)
+        while items.remaining > 0 { _ = core.store.put(try WireItem(&items), slice: slice.number, now: now) }
+        pulls.noteArrival(bytes: bytes, isCongested: part.isCongested)
+        let resync = PullQueue.Resync(slice: slice.number, stream: stream)
+        guard var progress = slice.state.source?.resync?.progress else {
+            return continueComparison(resync, after: part, &core)
+        }
+        progress.advance(part.method, to: part.next)
+        slice.updateSource { $0.updateResync { $0.progress = progress } }
+        if part.method == .unavailable { core.counters.repairsUnavailable += 1 }
+        if progress.isDone {
+            pulls.remove(slice.number)
+            if progress.usesChangedKeys { core.counters.repaired += 1 }
+        } else {
+            pulls.resume(resync, isUrgent: slice.view.isInSync)
+        }
+    }
+
+    /// Applies a batch that the primary has pushed, or an item that it sends again after an eviction.
+    static func applyBatch(
+        _ reader: inout ByteReader,
+        _ slice: ShardSlice,
+        _ core: inout ShardCore,
+        _ now: Now
+    ) throws(MalformedBytes) {
+        while reader.remaining > 0 {
+            if try reader.integer(UInt8.self) == 1 {
+                let hash = try reader.integer(UInt64.self)
+                slice.updateSource { $0.updateResync { $0.confirm(hash) } }
+            } else {
+                let item = try WireItem(&reader)
+                let hash = core.store.put(item, slice: slice.number, now: now)
+                slice.updateSource { $0.updateResync { $0.noteReceived(hash: hash, version: item.version) } }
+            }
+        }
+    }
+
+    /// Applies the last entry of a resync, after which this node has what the primary had at the entry's watermark.
+    mutating func finish(
+        _ entry: EntryFrame,
+        _ reader: inout ByteReader,
+        _ slice: ShardSlice,
+        _ core: inout ShardCore,
+        _ now: Now
+    ) throws(MalformedBytes) {
+        let versions = try SliceVersions(&reader)
+        try core.requests.replace(slice.number, from: &reader, now: now.instant)
+        guard let resync = slice.state.source?.resync else { throw MalformedBytes() }
+        if core.configuration.rules.resyncDropsSurplus {
+            resync.removeSurplus(of: slice.number, from: &core.store, now: now)
+        }
+        core.store.adopt(versions, of: slice.number)
+        let change = slice.beginChange()
+        change.state.source?.finishResync()
+        change.state.keeper.complete(entry.watermark)
+        change.state.noteApplied(from: 0, isTentative: entry.isTentative)
+        core.commit(change)
+        core.counters.resynced += 1
+        if slice.state.source?.comparison != nil {
+            pulls.resume(PullQueue.Resync(slice: slice.number, stream: entry.stream), isUrgent: false)
+        }
+    }
+
+    // MARK: - Comparisons
+
+    /// Tells the primary that a comparison will follow. It must precede the acceptance of the offer, or the primary could
+    /// transfer the slice first.
+    mutating func announceComparison(
+        _ offer: StreamOffer,
+        _ slice: ShardSlice,
+        _ target: Turn.Target,
+        _ core: borrowing ShardCore,
+        _ turn: inout Turn
+    ) {
+        guard core.capabilities.comparesDigests, let size = offer.size,
+            size.items > 0 || core.itemCount(of: slice.number) > 0
+        else { return }
+        let whole = PullProgress(own: nil, offered: offer.watermark, size: size)
+        let partBytes = whole.bytesWanted(atMost: core.configuration.snapshotBytesMax)
+        slice.updateSource { $0.comparison = SliceComparison(partBytes: partBytes) }
+        if slice.isComplete { pulls.appendComparison(slice.number) }
+        turn.send(to: target) {
+            SliceMessage.comparison(slice: slice.number, stream: offer.stream, isOver: false).append(to: &$0)
+        }
+    }
+
+    /// Continues after a part was applied. The reply to a repeated request may come after the comparison's end.
+    private mutating func continueComparison(
+        _ resync: PullQueue.Resync,
+        after part: ResyncPart,
+        _ core: inout ShardCore
+    ) {
+        let slice = core.slice(resync.slice)
+        slice.updateSource { $0.comparison?.advance(part.method, to: part.next) }
+        guard let comparison = slice.state.source?.comparison else { return }
+        if comparison.isDone { finishComparison(slice, &core) } else { pulls.resume(resync, isUrgent: false) }
+    }
+
+    mutating func finishComparison(_ slice: ShardSlice, _ core: inout ShardCore) {
+        guard let comparison = slice.updateSource({ $0.comparison.take() }) ?? nil else { return }
+        if comparison.hasDifference { core.counters.comparedUnequal += 1 } else { core.counters.comparedEqual += 1 }
+        pulls.remove(slice.number)
+    }
+}

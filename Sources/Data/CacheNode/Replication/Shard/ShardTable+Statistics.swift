@@ -1,0 +1,59 @@
+import CacheStore
+import ClusterCore
+
+// What reports and metrics gather from all shards.
+
+extension ShardTable {
+    /// The size at which the store evicts.
+    package var limitBytes: Int { withShard(0) { $0.store.storeLimitBytes } }
+
+    func capacity() -> StoreCapacity {
+        var (served, stored) = (0, 0)
+        withEach { shard in
+            for local in shard.core.states.involved {
+                stored += 1
+                if shard.core.states.epoch(local) > 0 { served += 1 }
+            }
+        }
+        return StoreCapacity(
+            storeStatistics(),
+            limitBytes: limitBytes,
+            diskBytes: disk?.configuration.fileBytes ?? 0,
+            servedSlices: served,
+            storedSlices: stored
+        )
+    }
+
+    /// The sizes of the slices that this node serves.
+    func servedSliceSizes() -> [ContentScan.SliceSize] {
+        var sizes: [ContentScan.SliceSize] = []
+        withEach { shard in
+            for slice in shard.slices where shard.serves(slice) {
+                let row = shard.store.row(slice).pointee
+                sizes.append(ContentScan.SliceSize(slice: slice, items: Int(row.count), bytes: Int(row.bytes)))
+            }
+        }
+        return sizes
+    }
+
+    /// See `Shard.sample`.
+    func sampleItems(of slice: Int, limit: Int, now: Now, _ visit: (ItemView, _ bytes: Int, _ isRead: Bool) -> Void) {
+        step(index(of: slice)) { $0.core.store.sample(slice: slice, limit: limit, now: now, visit) }
+    }
+
+    /// The counts of cache-aside by configured prefix; empty while it is off.
+    package func cacheAsideCounts() -> [String: CacheAsideCounts] { sum { $0.features.cacheAside.counts } }
+
+    /// The counts of observe mode by prefix.
+    package func observedCounts() -> [String: ObservedCounts] { sum { $0.features.cacheAside.observedCounts } }
+
+    private func sum<Sum: Counts>(_ counts: (inout ShardPlane) -> [String: Sum]) -> [String: Sum] {
+        var sums: [String: Sum] = [:]
+        withEach { shard in
+            for (prefix, own) in counts(&shard) {
+                if sums[prefix] == nil { sums[prefix] = own } else { sums[prefix]?.add(own) }
+            }
+        }
+        return sums
+    }
+}
