@@ -30,10 +30,12 @@ def require_programs() -> None:
         raise unittest.SkipTest("this needs 'ops/setup kubernetes'")
 
 
-def released_chart(directory: pathlib.Path) -> pathlib.Path:
-    """Unpacks the chart of release 0.3 from the repository's history."""
-    script = 'git archive "$(ops/build-release --commit 0.3)" ops/kubernetes ops/prometheus | tar -x -C "$0"'
-    subprocess.run(["bash", "-o", "pipefail", "-c", script, directory], cwd=TOP, check=True)
+def released_chart(directory: pathlib.Path, release: str = "0.3") -> pathlib.Path:
+    """Unpacks the chart of a release from the repository's history."""
+    directory /= f"release-{release}"
+    directory.mkdir(exist_ok=True)
+    script = 'git archive "$(ops/build-release --commit "$1")" ops/kubernetes ops/prometheus | tar -x -C "$0"'
+    subprocess.run(["bash", "-o", "pipefail", "-c", script, directory, release], cwd=TOP, check=True)
     return directory / "ops/kubernetes/henge"
 
 

@@ -38,9 +38,10 @@ def expanded(text: str, variables: dict[str, str]) -> str:
 
 class Pod:
     def __init__(self, plane: ControlPlane, document: dict, number: int):
-        self.plane, self.document, self.spec = plane, document, document["spec"]
+        self.plane, self.document, self.spec = plane, document, {"volumes": [], **document["spec"]}
         self.name, self.address = document["metadata"]["name"], f"{plane.prefix}{number}"
-        (self.container,) = self.spec["containers"]
+        (container,) = self.spec["containers"]
+        self.container = {"command": ["entrypoint"], "env": [], "volumeMounts": [], **container}
         self.is_ready = self.is_live = False
         self.ending: threading.Thread | None = None
         # It stays for the next pod of this name, as a volume claim does.
@@ -132,8 +133,8 @@ class Pod:
         """The node is process 1, which gets only the signals that it handles."""
         # libdispatch crashes if /proc belongs to another PID namespace.
         init = ("unshare", "--pid", "--fork", f"--mount-proc={self.root}/proc")
-        arguments = (expanded(argument, self._variables()) for argument in self.container["args"])
-        self.process = self.spawn("entrypoint", *arguments, log="node.log", prefix=init)
+        words = (expanded(word, self._variables()) for word in self.container["command"] + self.container["args"])
+        self.process = self.spawn(*words, log="node.log", prefix=init)
 
     def passes(self, probe: str) -> bool:
         target = self.container[probe]["httpGet"]
@@ -172,6 +173,8 @@ class Kubelet:
     def __init__(self, plane: ControlPlane):
         self.plane, self.pods, self.faults = plane, {}, []
         self._sidecars: list[Pod] = []
+        # The pods of `helm test`, by their unique ids.
+        self._tests: dict[str, Pod] = {}
         self._numbers, self._turns, self._stopping = itertools.count(1), itertools.count(), threading.Event()
         self._service = socketserver.ThreadingTCPServer(("127.0.0.1", 0), lambda client, *_: self._forward(client))
         self._service.daemon_threads = True
@@ -189,7 +192,7 @@ class Kubelet:
         for thread in self._threads:
             thread.join()
         self._service.server_close()
-        for pod in (*self.pods.values(), *self._sidecars):
+        for pod in (*self.pods.values(), *self._sidecars, *self._tests.values()):
             pod.kill()
             if pod.ending:
                 pod.ending.join()
@@ -251,6 +254,8 @@ class Kubelet:
         path, pod = f"{API}/pods/{name}", self.pods.get(name)
         if "nodeName" not in document["spec"]:
             self.plane.ask(f"{path}/binding", "POST", {"metadata": {"name": name}, "target": {"name": f"m-{name}"}})
+        elif document["spec"]["restartPolicy"] == "Never":
+            self._step_test(document, path)
         elif pod is None:
             pod = Pod(self.plane, document, next(self._numbers))
             self._publish_names([*self.pods.values(), pod])
@@ -271,6 +276,20 @@ class Kubelet:
             self._publish_names(list(self.pods.values()))
             self.plane.ask(path, "DELETE", {"gracePeriodSeconds": 0})
 
+    def _step_test(self, document: dict, path: str) -> None:
+        if document["status"]["phase"] != "Pending":
+            return
+        pod = self._tests.get(document["metadata"]["uid"])
+        if pod is None:
+            pod = Pod(self.plane, document, next(self._numbers))
+            self._publish_names(list(self.pods.values()), pod)
+            (pod.root / "node.log").unlink(missing_ok=True)
+            pod.start()
+            self._tests[document["metadata"]["uid"]] = pod
+        elif pod.process.poll() is not None:
+            phase = "Failed" if pod.process.returncode else "Succeeded"
+            self.plane.ask(f"{path}/status", "PATCH", {"status": {"phase": phase}})
+
     def _probe(self, pod: Pod, path: str) -> None:
         if pod.process.poll() is not None:
             raise nodes.ClusterError(f"{pod.name} has exited with {pod.process.returncode}")
@@ -283,10 +302,12 @@ class Kubelet:
             condition = {"type": "Ready", "status": str(pod.is_ready), "lastTransitionTime": now}
             self.plane.ask(f"{path}/status", "PATCH", {"status": {"phase": "Running", "conditions": [condition]}})
 
-    def _publish_names(self, pods: list[Pod]) -> None:
+    def _publish_names(self, pods: list[Pod], *readers: Pod) -> None:
         text = "".join(f"{pod.address} {pod.spec['hostname']}.{pod.spec['subdomain']}\n" for pod in pods)
         # The headless Service.
         text += "".join(f"{pod.address} {pod.spec['subdomain']}\n" for pod in pods)
-        for pod in (*pods, *self._sidecars):
+        # The clients' Service, which has no address of its own here.
+        text += "".join(f"{pod.address} {pod.spec['subdomain'].removesuffix('-nodes')}\n" for pod in pods)
+        for pod in (*pods, *self._sidecars, *readers):
             (pod.root / "etc/hosts.new").write_text(text)
             (pod.root / "etc/hosts.new").replace(pod.root / "etc/hosts")

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import json
+import shutil
 import socket
 import ssl
 import subprocess
 import time
 
 import support
-from control_plane import PROGRAMS, ControlPlane, released_chart, require_programs
+from control_plane import HELM_3, PROGRAMS, ControlPlane, released_chart, require_programs
 from documents import TOP
 from harness import load, nodes
 from harness.checker import Checker
@@ -52,6 +53,10 @@ class ChartTest(ClusterTest):
         names = [member["name"] for member in members if member["lifecycle"] != "left"]
         self.assertEqual(names, [f"henge-{number}" for number in range(size)])
 
+    def wait_until_passes(self, name: str, probe: str) -> None:
+        pods = self.kubelet.pods
+        nodes.poll(f"the {probe} of {name}", time.monotonic() + 120, lambda: name in pods and pods[name].passes(probe))
+
     def scale_and_roll(self) -> None:
         self.plane.run(f"helm install henge {CHART} {SMALL}")
         self.wait_for(3)
@@ -81,6 +86,23 @@ class ChartTest(ClusterTest):
         self.scale_and_roll()
         # The volume of a drained pod is used again.
         self.plane.run("kubectl scale statefulset henge --replicas 4")
+        self.wait_for(4)
+
+    @support.long
+    def test_a_pod_whose_claim_a_scale_down_deleted_joins_again(self) -> None:
+        self.start(is_ipv6=False)
+        run, retention = self.plane.run, "persistentVolumeClaimRetentionPolicy.whenScaled=Delete"
+        run(f"helm install henge {CHART} {SMALL} --set size=4,{retention}")
+        self.wait_for(4)
+        run(f"helm upgrade henge {CHART} --reuse-values --set size=3")
+        self.wait_for(3)
+        # No garbage collector runs here. It would delete the claim, because its owner is gone.
+        owner = run("kubectl get pvc data-henge-3 -o jsonpath={.metadata.ownerReferences[*].name}")
+        self.assertEqual(owner, "henge-3")
+        run('kubectl patch pvc data-henge-3 -p {"metadata":{"finalizers":null}}')
+        run("kubectl delete pvc data-henge-3")
+        shutil.rmtree(self.plane.directory / "henge-3/data")
+        run(f"helm upgrade henge {CHART} --reuse-values --set size=4")
         self.wait_for(4)
 
     @support.long
@@ -219,6 +241,27 @@ class ChartTest(ClusterTest):
         self.wait_for(1)
         identity = self.kubelet.pods["henge-0"].root / "data/node.json"
         self.assertEqual(identity.stat().st_uid, ASSIGNED_IDS["runAsUser"])
+
+    @support.long
+    def test_helm_test_passes_only_if_every_node_is_ready_and_takes_clients(self) -> None:
+        self.start(is_ipv6=False)
+        run, log = self.plane.run, self.plane.directory / "henge-test/node.log"
+        run(f"helm install henge {CHART} {SMALL} --set size=2")
+        self.wait_for(2)
+        for helm in (HELM_3, "helm"):
+            run(f"{helm} test henge")
+            passed = ["ok: henge-0 is ready", "ok: henge-1 is ready", "ok: henge:11211 accepts connections"]
+            self.assertEqual(log.read_text().splitlines(), passed)
+
+        # The first node listens on a port that the Service does not know. The second lacks a quorum of its seeds.
+        for name, setting, probe, failure in (
+            ("deaf", r"client\.listen=0.0.0.0:11311", "readinessProbe", "deaf:11211 accepts connections: .*refused"),
+            ("lone", r"cluster\.seeds={lone-0.lone-nodes,a,b}", "livenessProbe", "lone-0 is ready: (?s:.*)503"),
+        ):
+            run(f"helm install {name} {CHART} {SMALL} --set size=1,tests.waitSeconds=2 --set settings.{setting}")
+            self.wait_until_passes(f"{name}-0", probe)
+            self.assertRaises(nodes.ClusterError, run, f"helm test {name}")
+            self.assertRegex((self.plane.directory / f"{name}-test/node.log").read_text(), f"FAILED: {failure}")
 
     @support.long
     def test_the_chart_passes_the_linter_and_generates_the_manifest(self) -> None:

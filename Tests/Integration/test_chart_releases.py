@@ -13,6 +13,7 @@ import support
 from control_plane import HELM_3, ControlPlane, released_chart
 from documents import TOP, blocks
 from harness import nodes
+from test_chart_values import PLATFORM
 
 CHART = TOP / "ops/kubernetes/henge"
 README = "ops/kubernetes/README.md"
@@ -143,6 +144,39 @@ class ChartReleasesTest(unittest.TestCase):
                     self.assertFalse(selects(selector, APPLICATION), selector)
                 self.plane.run(f"{upgrader} rollback shop 1")
                 self.assertEqual(self.plane.identities(self.namespace), objects)
+
+    @support.long
+    def test_a_release_of_0_5_takes_the_values_of_a_platform_in_an_upgrade(self) -> None:
+        old, values = released_chart(self.plane.directory, "0.5"), self.plane.directory / "platform.json"
+        values.write_text(json.dumps(PLATFORM))
+        self.plane.run(f"kubectl create priorityclass {PLATFORM['priorityClassName']} --value 1000")
+        for helm in HELMS:
+            self.enter_new_namespace()
+            self.plane.run(f"{helm} install shop {old} --set replicas=3,image.tag=same,networkPolicy.enabled=true")
+            self.pod_labels(3)
+            objects, before = self.plane.identities(self.namespace), self.all("statefulsets")
+            notes = self.plane.run(f"{helm} upgrade shop {CHART} --reuse-values")
+            self.assertIn("WARNING: replicas=3 is not the number of pods", notes)
+            self.assertEqual(self.all("statefulsets"), before)
+
+            notes = self.plane.run(f"{helm} upgrade shop {CHART} --reuse-values -f {values} --set confirmReplicas=true")
+            self.assertNotIn("WARNING", notes)
+            self.assertEqual(self.plane.identities(self.namespace), objects)
+            # The restricted namespace admits the new pods, and the controller applies the retention to the old claims.
+            self.plane.run("kubectl delete pod shop-0")
+            self.assertEqual(self.pod_labels(3)["shop-0"]["team"], "web")
+            claim = f"/api/v1/namespaces/{self.namespace}/persistentvolumeclaims/data-shop-0"
+            nodes.poll(
+                "an owner",
+                time.monotonic() + 60,
+                lambda claim=claim: "ownerReferences" in self.plane.ask(claim)["metadata"],
+            )
+            test = self.plane.directory / "test.yaml"
+            test.write_text(self.plane.run(f"{helm} get hooks shop"))
+            self.plane.run(f"kubectl create --dry-run=server -f {test}")
+
+            self.plane.run(f"{helm} rollback shop 1")
+            self.assertEqual(self.plane.identities(self.namespace), objects)
 
     @support.long
     def test_a_second_dependency_does_not_take_over_the_cluster_of_the_previous_chart(self) -> None:

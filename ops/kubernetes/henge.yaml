@@ -4,7 +4,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: "henge"}, matchExpressions: [{key: statefulset.kubernetes.io/pod-name, operator: Exists}]}
@@ -13,13 +13,13 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 data:
   henge.toml: |
     cluster.key-file = "/etc/henge/key/cluster.key"
@@ -53,7 +53,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -64,7 +64,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -78,7 +78,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 spec:
   selector: {app.kubernetes.io/name: "henge"}
   ports:
@@ -89,7 +89,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: henge-nodes
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -103,7 +103,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: henge
-  labels: {app.kubernetes.io/name: "henge"}
+  labels: {"app.kubernetes.io/name":"henge"}
 spec:
   replicas: 3
   serviceName: henge-nodes
@@ -114,7 +114,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: "henge"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: "henge"}
+      labels: {"app.kubernetes.io/name":"henge"}
     spec:
       terminationGracePeriodSeconds: 600
       enableServiceLinks: false
@@ -129,13 +129,22 @@ spec:
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector: {matchLabels: {app.kubernetes.io/name: "henge"}, matchExpressions: [{key: statefulset.kubernetes.io/pod-name, operator: Exists}]}
+          - podAffinityTerm:
+              labelSelector:
+                matchExpressions:
+                - key: statefulset.kubernetes.io/pod-name
+                  operator: Exists
+                matchLabels:
+                  app.kubernetes.io/name: henge
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       containers:
         - name: henge
           image: henge:0.6.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           args: [serve, --config, /etc/henge/settings/henge.toml]
           env:
             - {name: HENGE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -150,15 +159,11 @@ spec:
             - {name: cluster-udp, containerPort: 11212, protocol: UDP}
             - {name: metrics, containerPort: 11215}
           resources:
+            limits:
+              memory: 1Gi
             requests:
               cpu: "1"
               memory: 1Gi
-            limits:
-              memory: 1Gi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           lifecycle:
             preStop:
               exec:

@@ -6,16 +6,25 @@ image:
   repository: henge
   # Defaults to the chart's appVersion.
   tag: ""
+  # Such as sha256:4f53... If it is set, the tag is not used.
+  digest: ""
+  # Always, IfNotPresent or Never. If empty, Kubernetes chooses.
+  pullPolicy: ""
   pullSecrets: []
 
 # The number of pods.
 size: 3
-# Replicas of each item, in addition to its primary.
+# Replicas of each item, in addition to its primary. This is not the number of pods.
 replicas: 1
+# An installation is refused if replicas is 3 or more and not below size, unless this is true. An upgrade only warns.
+confirmReplicas: false
 # The memory limit of each pod. The store takes 75% of it.
 memory: 1Gi
 # The CPU request of each pod, and its number of worker threads.
 workers: 1
+# Requests and limits, such as {limits: {cpu: 2}}. They override those that follow from memory and workers, and a limit
+# here also sets the default request: that for memory always, that for CPU if it is below workers.
+resources: {}
 
 # "required" gives each pod a machine of its own. With "preferred", one machine can hold a quorum of the pods.
 spread: required
@@ -24,6 +33,24 @@ spread: required
 zones: machine
 nodeSelector: {}
 tolerations: []
+# These rules apply in addition to that of spread.
+affinity: {}
+priorityClassName: ""
+
+# Labels for all objects and pods, but not for the volume claims. The chart sets app.kubernetes.io/name itself.
+commonLabels: {}
+podLabels: {}
+podAnnotations: {}
+# The clients' Service.
+service:
+  annotations: {}
+serviceAccount:
+  annotations: {}
+
+# More entries for env, volumes and volumeMounts of the nodes. A HENGE_ variable overrides settings.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 # Fields of the pods' security context. By default runAsUser, runAsGroup and fsGroup are 10001. A value without runAsUser
 # has none of these defaults, so {} lets OpenShift assign the ids. Elsewhere the pods need an fsGroup.
@@ -63,6 +90,9 @@ disk:
   # Such as 500Gi. If empty, there is no disk tier.
   size: ""
   className: ""
+# With {whenDeleted: Delete}, uninstalling deletes the volume claims; with {whenScaled: Delete}, a scale-down deletes
+# those of the removed pods. By default they stay. Never scale to 0 with the latter: the cluster would lose its log.
+persistentVolumeClaimRetentionPolicy: {}
 
 disruptionBudget:
   enabled: true
@@ -77,3 +107,8 @@ monitoring:
   rules: false
   # For the operator's selectors.
   labels: {}
+# The pod of 'helm test'. The network policy lets it reach the client and metrics ports.
+tests:
+  enabled: true
+  # How long it waits for the nodes. Keep it below the --timeout of 'helm test', by default 5 minutes.
+  waitSeconds: 120

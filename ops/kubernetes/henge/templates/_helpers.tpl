@@ -1,4 +1,9 @@
 {{/*
+'helm upgrade --reuse-values' does not read this chart's values.yaml, so every value that an earlier chart lacks can be
+missing in these templates.
+*/}}
+
+{{/*
 The name of the StatefulSet, from which those of all objects, pods and volumes derive. It must never change for an
 existing release.
 
@@ -42,31 +47,42 @@ Service, because operators delete a StatefulSet to resize its volumes. Chart 0.3
 {{ .Template.BasePath | dir | splitList "/charts/" | rest | join "/" }}
 {{- end }}
 
-{{/* Also the StatefulSet's selector, which cannot change. */}}
+{{/* The labels of all selectors. That of the StatefulSet cannot change. */}}
 {{- define "henge.labels" -}}
 {{ printf "{app.kubernetes.io/name: %q}" (include "henge.name" .) }}
+{{- end }}
+
+{{/* The labels of an object, as JSON. It takes a list: the context, then maps that override commonLabels. */}}
+{{- define "henge.objectLabels" -}}
+{{- $root := first . }}
+{{- $labels := dict }}
+{{- range prepend (rest .) $root.Values.commonLabels }}
+{{- range $key, $value := . }}{{ $_ := set $labels $key $value }}{{ end }}
+{{- end }}
+{{- set $labels "app.kubernetes.io/name" (include "henge.name" $root) | toJson }}
+{{- end }}
+
+{{/*
+The name label of the pod of 'helm test'; empty without that pod. No cluster has a dot in its name, so no Service
+selects the pod.
+*/}}
+{{- define "henge.testName" -}}
+{{ if dig "enabled" true (.Values.tests | default dict) }}{{ include "henge.name" . }}.test{{ end }}
+{{- end }}
+
+{{/* An explanation if replicas looks like a number of pods, which it is in most charts. Otherwise empty. */}}
+{{- define "henge.replicasWarning" -}}
+{{- $replicas := int .Values.replicas }}
+{{- $size := int .Values.size }}
+{{- if and (ge $replicas 3) (ge $replicas $size) (not .Values.confirmReplicas) -}}
+replicas={{ $replicas }} is not the number of pods: it asks for {{ add1 $replicas }} copies of each item, but size={{ $size }} has room for only {{ $size }}.
+For {{ $replicas }} pods, set size={{ $replicas }} and replicas=1. If you do mean the copies, set confirmReplicas=true.
+{{- end }}
 {{- end }}
 
 {{/* Under the name of the release, an application's Deployment may have the same labels. */}}
 {{- define "henge.podSelector" -}}
 {matchLabels: {{ include "henge.labels" . }}, matchExpressions: [{key: statefulset.kubernetes.io/pod-name, operator: Exists}]}
-{{- end }}
-
-{{/*
-The defaults are not in values.yaml: 'helm upgrade --reuse-values' does not read that file, and Helm 4 does not let the
-values.yaml of a parent remove them.
-*/}}
-{{- define "henge.podSecurityContext" -}}
-{{- $given := .Values.podSecurityContext | default dict }}
-{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
-{{- if or (not (hasKey .Values "podSecurityContext")) $given.runAsUser }}
-{{- $context = merge $context (dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001) }}
-{{- end }}
-{{- range $key, $value := $given }}
-{{- $_ := set $context $key $value }}
-{{- if kindIs "invalid" $value }}{{ $_ := unset $context $key }}{{ end }}
-{{- end }}
-{{- toYaml $context }}
 {{- end }}
 
 {{/* The size of the disk tier's volume; empty without one. The values of chart 0.3 have no such key. */}}

@@ -5,7 +5,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
   # The volumes outlive the release, and their nodes accept only this key.
   annotations: {helm.sh/resource-policy: keep}
 data:

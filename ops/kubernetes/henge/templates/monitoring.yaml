@@ -1,5 +1,5 @@
 {{- $fullname := include "henge.name" . -}}
-{{- $labels := merge (dict "app.kubernetes.io/name" $fullname) .Values.monitoring.labels | toJson }}
+{{- $labels := include "henge.objectLabels" (list . .Values.monitoring.labels) }}
 {{- if .Values.monitoring.serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

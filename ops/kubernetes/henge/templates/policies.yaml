@@ -4,7 +4,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $fullname }}
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
 spec:
   maxUnavailable: 1
   selector: {{ include "henge.podSelector" . }}
@@ -15,7 +15,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $fullname }}
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
 spec:
   podSelector: {{ include "henge.podSelector" . }}
   policyTypes: [Ingress]
@@ -33,4 +33,13 @@ spec:
         {{- end }}
     - from: {{ toJson .Values.networkPolicy.monitoring }}
       ports: [{port: 11215}]
+    {{- with include "henge.testName" . }}
+    - from:
+        - podSelector: {matchLabels: {app.kubernetes.io/name: {{ quote . }} } }
+      ports:
+        {{- range include "henge.clientPorts" $ | fromJson }}
+        - port: {{ . }}
+        {{- end }}
+        - port: 11215
+    {{- end }}
 {{- end }}

@@ -4,7 +4,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $fullname }}
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
+  {{- with (.Values.service | default dict).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector: {{ include "henge.labels" . }}
   ports:
@@ -17,7 +20,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $fullname }}-nodes
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
   {{- with include "henge.path" . }}
   annotations: {henge/dependency: {{ quote . }} }
   {{- end }}

@@ -25,8 +25,8 @@
 {{- /* The file system needs the rest. */}}
 {{- $_ := set $settings "disk.size" (printf "%dMiB" (div (mul (include "henge.mebibytes" .) 9) 10)) }}
 {{- if not (hasKey $.Values.settings "store.save-on-stop") }}
-{{- if lt (include "henge.mebibytes" $.Values.storage.size | int64) (include "henge.mebibytes" $.Values.memory | int64) }}
-{{- fail (printf "with disk.size, a stopping pod saves its memory in the data directory: set storage.size to at least %s, or store.save-on-stop to false in settings" $.Values.memory) }}
+{{- if lt (include "henge.mebibytes" $.Values.storage.size | int64) (include "henge.mebibytes" (include "henge.memory" $) | int64) }}
+{{- fail (printf "with disk.size, a stopping pod saves its memory in the data directory: set storage.size to at least %s, or store.save-on-stop to false in settings" (include "henge.memory" $)) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -35,7 +35,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $fullname }}
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
 data:
   henge.toml: |
     {{- range $key, $value := $settings }}

@@ -3,51 +3,47 @@
 {{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" $fullname)) }}
 {{- with .Values.users.existingSecret }}{{ $_ := set $secrets "users" . }}{{ end }}
 {{- with .Values.gateways.existingSecret }}{{ $_ := set $secrets "gateways" . }}{{ end }}
-{{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end -}}
+{{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
+{{- /* Kubernetes would silently drop one of two variables or volumes with the same name. */}}
+{{- range .Values.extraEnv }}
+{{- if has .name (list "HENGE_NAME" "HENGE_CLUSTER_ADVERTISE" "HENGE_ADMIN_METRICS_LISTEN" "HENGE_NODE") }}
+{{- fail (printf "the chart sets %s itself; remove it from extraEnv" .name) }}
+{{- else if and (eq .name "HENGE_ZONE") (ne $.Values.zones "none") }}
+{{- fail "the chart sets HENGE_ZONE itself; to set it in extraEnv, set zones to none" }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraVolumes }}
+{{- if or (has .name (list "data" "disk" "settings")) (hasKey $secrets .name) }}
+{{- fail (printf "the chart uses the volume name %s itself; choose another one in extraVolumes" .name) }}
+{{- end }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $fullname }}
-  labels: {{ include "henge.labels" . }}
+  labels: {{ include "henge.objectLabels" (list .) }}
 spec:
   replicas: {{ .Values.size }}
   serviceName: {{ $fullname }}-nodes
   # With ordered startup, the first pod would wait forever for a majority of the seeds.
   podManagementPolicy: Parallel
   minReadySeconds: 15
+  {{- with .Values.persistentVolumeClaimRetentionPolicy }}
+  persistentVolumeClaimRetentionPolicy: {{ toJson . }}
+  {{- end }}
   selector:
     matchLabels: {{ include "henge.labels" . }}
   template:
     metadata:
-      labels: {{ include "henge.labels" . }}
+      labels: {{ include "henge.objectLabels" (list . .Values.podLabels) }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      enableServiceLinks: false
-      serviceAccountName: {{ $fullname }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{ toJson . }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{ toJson . }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{ toJson . }}
-      {{- end }}
-      securityContext:
-        {{- include "henge.podSecurityContext" . | nindent 8 }}
+      {{- include "henge.podFields" . | nindent 6 }}
       affinity:
-        podAntiAffinity:
-          {{- if eq .Values.spread "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector: {{ include "henge.podSelector" . }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector: {{ include "henge.podSelector" . }}
-          {{- end }}
+        {{- include "henge.affinity" . | nindent 8 }}
       {{- if eq .Values.zones "zone" }}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -57,7 +53,7 @@ spec:
       {{- end }}
       containers:
         - name: henge
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          {{- include "henge.containerFields" . | nindent 10 }}
           args: [serve, --config, /etc/henge/settings/henge.toml]
           env:
             - {name: HENGE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -70,6 +66,9 @@ spec:
             {{- else if eq .Values.zones "zone" }}
             - {name: HENGE_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             {{- range $name, $port := include "henge.clientPorts" . | fromJson }}
             - {name: {{ $name }}, containerPort: {{ $port }} }
@@ -78,15 +77,7 @@ spec:
             - {name: cluster-udp, containerPort: 11212, protocol: UDP}
             - {name: metrics, containerPort: 11215}
           resources:
-            requests:
-              cpu: {{ .Values.workers | quote }}
-              memory: {{ .Values.memory }}
-            limits:
-              memory: {{ .Values.memory }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            {{- include "henge.resources" . | nindent 12 }}
           lifecycle:
             preStop:
               exec:
@@ -117,6 +108,9 @@ spec:
             {{- range $name, $_ := $secrets }}
             - {name: {{ $name }}, mountPath: /etc/henge/{{ $name }}, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: settings
           configMap:
@@ -128,6 +122,10 @@ spec:
             # 0440. A node refuses to start with a world-readable key.
             defaultMode: 288
         {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  {{- /* The claims get no common labels, because Kubernetes refuses every change of these templates. */}}
   # The node's identity and cluster log. Without them, restarting two of three pods together loses the quorum.
   volumeClaimTemplates:
     - metadata:

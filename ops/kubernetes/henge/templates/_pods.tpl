@@ -1,0 +1,84 @@
+{{/* The fields that a node's pod and the pod of 'helm test' share. */}}
+{{- define "henge.podFields" -}}
+enableServiceLinks: false
+serviceAccountName: {{ include "henge.name" . }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
+securityContext:
+  {{- include "henge.podSecurityContext" . | nindent 2 }}
+{{- end }}
+
+{{/* The fields that their containers share. */}}
+{{- define "henge.containerFields" -}}
+{{- $image := .Values.image -}}
+image: {{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}
+{{- with $image.pullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/*
+The defaults are not in values.yaml: 'helm upgrade --reuse-values' does not read that file, and Helm 4 does not let the
+values.yaml of a parent remove them.
+*/}}
+{{- define "henge.podSecurityContext" -}}
+{{- $given := .Values.podSecurityContext | default dict }}
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if or (not (hasKey .Values "podSecurityContext")) $given.runAsUser }}
+{{- $context = merge $context (dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001) }}
+{{- end }}
+{{- range $key, $value := $given }}
+{{- $_ := set $context $key $value }}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $context $key }}{{ end }}
+{{- end }}
+{{- toYaml $context }}
+{{- end }}
+
+{{/* The value affinity, with the chart's own rule that keeps the pods on different machines. */}}
+{{- define "henge.affinity" -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- $kind := printf "%sDuringSchedulingIgnoredDuringExecution" .Values.spread }}
+{{- $rule := printf "topologyKey: kubernetes.io/hostname\nlabelSelector: %s" (include "henge.podSelector" .) | fromYaml }}
+{{- if eq .Values.spread "preferred" }}{{ $rule = dict "weight" 100 "podAffinityTerm" $rule }}{{ end }}
+{{- $rules := $affinity.podAntiAffinity | default dict }}
+{{- $_ := set $rules $kind (prepend (get $rules $kind | default list) $rule) }}
+{{- set $affinity "podAntiAffinity" $rules | toYaml }}
+{{- end }}
+
+{{/* The memory limit of a node. */}}
+{{- define "henge.memory" -}}
+{{ dig "limits" "memory" .Values.memory (.Values.resources | default dict) }}
+{{- end }}
+
+{{/* The value resources, completed from memory and workers. Kubernetes refuses a request above its limit. */}}
+{{- define "henge.resources" -}}
+{{- $given := .Values.resources | default dict }}
+{{- $memory := include "henge.memory" . }}
+{{- $cpu := toString .Values.workers }}
+{{- with dig "limits" "cpu" "" $given | toString }}
+{{- if lt (divf (trimSuffix "m" .) (hasSuffix "m" . | ternary 1000 1)) (float64 $cpu) }}{{ $cpu = . }}{{ end }}
+{{- end }}
+{{- $resources := dict "requests" (dict "cpu" $cpu "memory" $memory) "limits" (dict "memory" $memory) }}
+{{- range $kind, $quantities := $given }}
+{{- range $name, $quantity := $quantities }}{{ $_ := set (get $resources $kind) $name $quantity }}{{ end }}
+{{- end }}
+{{- $request := $resources.requests.memory }}
+{{- if gt (include "henge.mebibytes" $request | int64) (include "henge.mebibytes" $memory | int64) }}
+{{- fail (printf "resources.requests.memory is above the limit of %s; set memory or resources.limits.memory to at least %s" $memory $request) }}
+{{- end }}
+{{- toYaml $resources }}
+{{- end }}
