@@ -47,6 +47,18 @@ import Testing
         #expect(revision() == before + 1)
     }
 
+    @Test func `a replica that leaves its log no longer counts its slices`() {
+        let topology = cluster.topology(1, desired: [0, 1])
+        func storedSlices() -> Int {
+            var census = ShardCensus()
+            cluster.change(1) { shard, _ in shard.count(topology: topology, desiredOwnerCount: 2, into: &census) }
+            return census.storedSlices
+        }
+        #expect(storedSlices() == 1)
+        cluster.change(1) { $0.forgetSlices(&$1) }
+        #expect(storedSlices() == 0)
+    }
+
     @Test func `a change that is not committed stops the process`() async {
         await #expect(processExitsWith: .failure) {
             TestCluster(1).change(0) { shard, _ in _ = shard.core.slice(Keys.slice).beginChange() }

@@ -3,7 +3,7 @@ package import ClusterCore
 package import PeerProtocol
 package import SliceTable
 
-/// What the control plane tells the replication plane. Commands are carried out in order, some time later.
+/// The control plane's commands to the replication plane. Commands are carried out in order, some time later.
 package enum ReplicationCommand: Sendable {
     /// The arguments of `ShardPlane.setPeer`.
     package struct Peer: Equatable, Sendable {
@@ -78,7 +78,7 @@ package enum ReplicationCommand: Sendable {
 
 /// One of a shard's `ConfirmationRounds`.
 package struct ReadRound: Hashable, Sendable {
-    /// Names the shard.
+    /// The shard's first slice, which identifies it.
     package var firstSlice: Int
     package var number: UInt64
 
@@ -98,7 +98,7 @@ package enum SliceQuestion: Hashable, Sendable {
 
 /// What the control plane knows of the shards.
 package struct ShardSummary: Equatable, Sendable {
-    /// How many `table` commands it includes.
+    /// How many `table` commands the summary includes.
     package var tables: UInt64 = 0
     package var census = ShardCensus()
     package var items = 0

@@ -31,7 +31,7 @@ struct HoldOff {
 }
 
 extension Operation {
-    /// Whether it gives an existing item another expiry time.
+    /// Whether the operation gives an existing item another expiry time.
     var isTouch: Bool { kind == .touch || kind == .getAndTouch || parameters.options.contains(.touches) }
 
     var storesWholeValue: Bool { kind == .set || kind == .add || kind == .replace || kind == .compareAndSet }

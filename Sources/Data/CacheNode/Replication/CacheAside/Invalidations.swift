@@ -19,7 +19,7 @@ struct Invalidations: ~Copyable {
     enum Mark: UInt64 {
         /// A `set` was taken for a refill. It is recorded only with a hold-off.
         case refill = 1
-        /// The same for one that was matched by address, also without a hold-off.
+        /// A `set` that was matched by address was taken for a refill. It is recorded also without a hold-off.
         case setByAddress
         /// A `set` that may have been an update has conflicted with another write. It starts a hold-off.
         case race
@@ -31,7 +31,7 @@ struct Invalidations: ~Copyable {
         /// Another node may have served the slice until then.
         var unknownUntil: UInt64 = 0
         var flushedAt: UInt64 = 0
-        /// The store's, when it was last compared.
+        /// The store's flush version at the last comparison.
         var flushVersion: UInt64 = 0
     }
 
@@ -40,16 +40,16 @@ struct Invalidations: ~Copyable {
     private static let tagBits: UInt64 = 12
     /// The first word is the latest stamp that was replaced, and the others are entries.
     private static let bucketWords = 8
-    /// The flush of any further tenant counts for all of them.
+    /// Beyond this many tenants, a tenant's flush counts for all of them.
     private static let flushedTenantsMax = 1024
 
     private let words: UnsafeMutablePointer<UInt64>
     private let bucketMask: Int
     private var slices: SliceColumn<SliceRecord>
-    /// When each tenant last flushed any of the slices. Looked up only.
+    /// When each tenant last flushed any of the slices. It is never iterated.
     private var tenantFlushes: [UInt32: UInt64] = [:]
     private var lastStamp: UInt64 = 0
-    /// No entry is later. It spares most refills the bucket's cache miss.
+    /// The stamp of the latest entry. With it, most refills avoid the bucket's cache miss.
     private var latest: UInt64 = 0
 
     /// - Parameter bytesMax: rounded down to a power of two.
@@ -119,7 +119,7 @@ struct Invalidations: ~Copyable {
         (slices[local].unknownUntil, slices[local].flushVersion) = (stamp(now: now), flushVersion)
     }
 
-    // MARK: - The question
+    // MARK: - Queries
 
     /// Whether all of the slice's invalidations since then were made here.
     func isKnown(since stamp: UInt64, _ local: LocalSlice) -> Bool { stamp >= slices[local].unknownUntil }
@@ -168,7 +168,7 @@ struct Invalidations: ~Copyable {
         words + (Int(truncatingIfNeeded: hash) & bucketMask) &* Self.bucketWords
     }
 
-    /// From bits that choose neither the slice nor the bucket.
+    /// It comes from bits of the hash that choose neither the slice nor the bucket.
     private static func tag(of hash: UInt64) -> UInt64 { tag(in: hash &>> 32) }
 
     private static func tag(in entry: UInt64) -> UInt64 { entry & (1 &<< tagBits &- 1) }

@@ -5,7 +5,7 @@ struct ObservedMisses: ~Copyable {
     struct Miss {
         enum State: UInt8 {
             case open
-            /// Its connection has refilled a later miss. The client has looked twice, or its threads share the connection.
+            /// The miss's connection has refilled a later miss. The client has looked twice, or its threads share the connection.
             case repeated
             /// A write on another connection was taken for its refill, and that was no stale set.
             case claimed

@@ -21,7 +21,7 @@ struct RefillGuard: ~Copyable {
         /// A bound is a stamp plus this. It differs between nodes, generations and epochs, so that another primary's bound is
         /// no stamp of this one.
         let offset: UInt64
-        /// The store's, with a delayed flush counted in if it is due.
+        /// The store's flush version, with a delayed flush counted in if it is due.
         let flushVersion: UInt64
 
         var tenant: UInt32 { StoredKey.tenant(of: bytes) }
@@ -29,18 +29,18 @@ struct RefillGuard: ~Copyable {
 
     /// A node's table of invalidations takes a 64th of its memory, at most this. That is 9 s of 50,000 a second.
     private static let invalidationBytesMax = 4 << 20
-    /// The same for its notes, with a 256th.
+    /// A node's notes take a 256th of its memory, at most this.
     private static let noteBytesMax = 1 << 20
 
     private var settings = CacheAsideSettings()
     private var prefixes = KeyPrefixes([])
     private var invalidations: Invalidations
     private var notes: RefillNotes
-    /// In the order of `prefixes`.
+    /// The counts of each prefix, in the order of `prefixes`.
     private var counts: [CacheAsideCounts] = []
     private let rules: ReplicationRules
 
-    /// - Parameter memoryBytes: the node's.
+    /// - Parameter memoryBytes: the whole node's memory.
     init(slices: Int, memoryBytes: Int, rules: ReplicationRules) {
         let shardCount = Slice.count / slices
         invalidations = Invalidations(
@@ -52,7 +52,7 @@ struct RefillGuard: ~Copyable {
         self.rules = rules
     }
 
-    /// By prefix.
+    /// The counts by prefix.
     var statistics: [String: CacheAsideCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
 
     /// Returns whether the covered keys have changed. `forget` must follow for all slices then.
@@ -107,7 +107,7 @@ struct RefillGuard: ~Copyable {
         if let prefix = prefixes.index(of: key) { counts[prefix].queriesSaved += 1 }
     }
 
-    /// Takes an `endRefill`.
+    /// Handles an `endRefill`: the client that was to refill the key has closed.
     mutating func noteClosed(_ frame: RequestFrame, offset: UInt64, _ turn: inout Turn) {
         notes.noteClosed(frame.refillHash, tenant: StoredKey.tenant(of: frame.key), stamp: frame.bound &- offset, &turn)
     }
@@ -116,7 +116,7 @@ struct RefillGuard: ~Copyable {
 
     /// Records an operation that is about to be applied, and changes it if its value may be stale.
     ///
-    /// - Parameter itemExpiry: that of the key's item, if the operation is a touch.
+    /// - Parameter itemExpiry: the expiry time of the key's item, if the operation is a touch.
     /// - Returns: false if it must not be applied.
     mutating func admit(
         _ operation: inout Operation,
@@ -133,7 +133,7 @@ struct RefillGuard: ~Copyable {
         let now = turn.context.monotonicMilliseconds
         counts[prefix].matches += 1
         compareFlush(key, now: now)
-        // Found before the write is recorded, so that none shortens itself.
+        // The hold-off is looked up before the write is recorded, so that no write shortens itself.
         let holdOff = lastHoldOff(key, now: now)
         // With an expiry in the past, it is a delete.
         if frame.cacheAside.isWrite, !operation.isExpired {
@@ -175,7 +175,7 @@ struct RefillGuard: ~Copyable {
         }
     }
 
-    /// Returns false if it is outdated.
+    /// Returns false if the refill is outdated.
     private mutating func admitRefill(
         _ operation: inout Operation,
         _ frame: RequestFrame,
@@ -268,7 +268,7 @@ struct RefillGuard: ~Copyable {
 
     private var hasHoldOff: Bool { settings.holdOffMilliseconds > 0 && rules.holdsOff }
 
-    /// It may be over. Nil if the key has had none.
+    /// The key's last hold-off, which may be over. Nil if the key has had none.
     private func lastHoldOff(_ key: Key, now: UInt64) -> HoldOff? {
         guard hasHoldOff else { return nil }
         let known = max(lastInvalidation(key), invalidations.last(.race, key.hash).stamp)

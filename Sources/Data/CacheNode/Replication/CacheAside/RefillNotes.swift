@@ -8,17 +8,17 @@ import PeerProtocol
 struct RefillNotes: ~Copyable {
     /// What a reader is to do about its miss.
     enum Decision {
-        /// Others will wait for it.
+        /// The reader refills the key, and others will wait for that.
         case refill
         case wait
-        /// Nobody waits for it.
+        /// The reader gets a plain miss, and nobody waits for its refill.
         case miss
     }
 
     private enum State {
         /// The next reader refills the key.
         case open
-        /// A client has been refilling it since then. Its miss has that stamp.
+        /// A client has been refilling the key since that time. Its miss has that stamp.
         case refilling(stamp: UInt64, since: UInt64)
         /// Waiting has been in vain. Readers miss at once until the key is stored, or is no longer read.
         case futile(readAt: UInt64)
@@ -31,7 +31,7 @@ struct RefillNotes: ~Copyable {
         var closeCount: UInt8 = 0
         /// Whether `listeners` may have an entry.
         var hasListeners = false
-        /// The key's. A gateway may end only the refills of its own tenants.
+        /// The key's tenant. A gateway may end only the refills of its own tenants.
         var tenant: UInt32 = 0
     }
 
@@ -86,7 +86,7 @@ struct RefillNotes: ~Copyable {
         if note.pointee.hash == hash, stopsFutileWaits { note.pointee.state = .futile(readAt: now) }
     }
 
-    /// The key gets a value.
+    /// Records that the key gets a value, and wakes its readers.
     mutating func noteStored(_ hash: UInt64, _ turn: inout Turn) {
         let note = note(of: hash)
         guard note.pointee.hash == hash else { return }
@@ -101,7 +101,7 @@ struct RefillNotes: ~Copyable {
         noteStored(hash, &turn)
     }
 
-    /// The client has closed whose miss has that stamp.
+    /// Records that the client whose miss has that stamp has closed.
     mutating func noteClosed(_ hash: UInt64, tenant: UInt32, stamp: UInt64, _ turn: inout Turn) {
         let note = note(of: hash)
         guard note.pointee.hash == hash, note.pointee.tenant == tenant, case .refilling(stamp, _) = note.pointee.state

@@ -7,7 +7,7 @@ import PeerProtocol
 /// after it was decided and returns nothing, so it cannot change a reply.
 struct RefillObserver: ~Copyable {
     struct Flush {
-        /// It came after the misses with lower numbers.
+        /// The flush came after the misses with lower numbers.
         var end = 0
         /// Nil for all tenants.
         var tenant: UInt32?
@@ -21,17 +21,17 @@ struct RefillObserver: ~Copyable {
     private var misses: ObservedMisses
     private let firstSlice: Int
     private var lastFlushes: SliceColumn<Flush>
-    /// In the order of `prefixes`.
+    /// The counts of each prefix, in the order of `prefixes`.
     private var counts: [ObservedCounts] = []
 
-    /// - Parameter memoryBytes: the node's.
+    /// - Parameter memoryBytes: the whole node's memory.
     init(slices: Range<Int>, memoryBytes: Int) {
         misses = ObservedMisses(bytesMax: min(Self.missBytesMax, memoryBytes / 64) / (Slice.count / slices.count))
         firstSlice = slices.lowerBound
         lastFlushes = SliceColumn(repeating: Flush(), count: slices.count)
     }
 
-    /// By prefix.
+    /// The counts by prefix.
     var statistics: [String: ObservedCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
 
     mutating func adopt(_ settings: CacheAsideSettings) {

@@ -9,7 +9,7 @@ package struct StoreCheckpoint: Sendable {
         package var branch: UInt64
         package var appliedIndex: UInt64
         package var clusterMilliseconds: UInt64
-        /// It was made from the disk after a crash, so its items may be stale. Such a checkpoint is never stored.
+        /// The checkpoint was made from the disk after a crash, so its items may be stale. Such a checkpoint is never stored.
         package fileprivate(set) var isRecovered = false
 
         package init(nodeGeneration: NodeGeneration, branch: UInt64, appliedIndex: UInt64, clusterMilliseconds: UInt64)
@@ -32,7 +32,7 @@ package struct StoreCheckpoint: Sendable {
         }
     }
 
-    /// Raise it if `ShardCheckpoint` can no longer read the parts of an earlier release.
+    /// The version of the parts' format. Raise it if `ShardCheckpoint` can no longer read the parts of an earlier release.
     private static let partVersion: UInt64 = 1
 
     /// Equal for programs that read each other's checkpoints, whatever their settings.

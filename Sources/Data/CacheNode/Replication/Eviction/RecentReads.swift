@@ -5,7 +5,7 @@ import ClusterCore
 /// A resync sends only the items that differ, so a returning replica would otherwise evict those that were first read in its
 /// absence. The hints are in a ring buffer, in which each links to the previous one of its slice.
 struct RecentReads: ~Copyable {
-    /// For all shards of a node together. Each takes 16 bytes.
+    /// The most hints that all shards of a node keep together. Each takes 16 bytes.
     static let nodeCountMax = 1 << 16
 
     private let countMax: Int
@@ -31,7 +31,7 @@ struct RecentReads: ~Copyable {
         nextNumber += 1
     }
 
-    /// Newest first.
+    /// The hashes of a slice's hints, newest first.
     func hashes(of slice: Int) -> [UInt64] {
         var hashes: [UInt64] = []
         var number = newest[LocalSlice(slice, first: firstSlice)]

@@ -22,7 +22,7 @@ struct ReaderWatch: Sendable {
     private let permitMilliseconds: UInt64
     /// When the read permit expires that this node has granted to each slot.
     private var permits: [NodeSlot: Instant] = [:]
-    /// By slice, without empty lists. A fenced node can leave thousands at once.
+    /// The removed replicas by slice, without empty lists. A fenced node can leave thousands at once.
     private var losses: [Int: [Loss]] = [:]
     private var changedIndex: UInt64 = 0
     /// Nodes that have reported that they serve no replica reads.

@@ -51,7 +51,7 @@ struct ReplicaReading: ~Copyable {
     private let primaries: UnsafeMutablePointer<NodeSlot>
     private let count: Int
     private let permitMilliseconds: UInt64
-    /// By the primary's slot, for every primary that is followed.
+    /// The permits by the primary's slot, for every primary that is followed.
     private var permits: UnsafeMutableBufferPointer<Permit>
     /// The number of slices that no permit covers yet, and whether some of them have had no request.
     private var uncoveredCount = 0

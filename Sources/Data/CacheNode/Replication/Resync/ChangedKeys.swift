@@ -19,7 +19,7 @@ struct ChangedKeys: ~Copyable {
 
     private struct Entry {
         var hash: UInt64
-        /// Of an eviction, the item's version.
+        /// The checksum of the watermark before a write, or the version of an evicted item.
         var sumBefore: UInt64
         /// The number of the slice's previous entry, and `evictionBit`.
         var link: UInt64

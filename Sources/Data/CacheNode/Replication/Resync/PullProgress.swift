@@ -41,7 +41,7 @@ struct PullProgress {
         return request
     }
 
-    /// Moves on behind a part. The reply to a repeated request may be for a method that is no longer in use.
+    /// Advances the cursor past a part. The reply to a repeated request may be for a method that is no longer in use.
     mutating func advance(_ method: ResyncPart.Method, to next: UInt64) {
         // The slice may have grown since the offer.
         expectedItems = min(max(UInt64(size.items), 2 * expectedItems, 1), 1 << 20)

@@ -14,7 +14,7 @@ struct ResyncPacer {
     private let range: ClosedRange<Int>
     private var stepAt = Instant(nanoseconds: 0)
     private var isCongested = false
-    /// Negative after a part that was larger than the credit.
+    /// The token bucket's bytes. They are negative after a part that was larger than the credit.
     private var creditBytes = 0
     private var creditedAt = Instant(nanoseconds: 0)
 

@@ -45,7 +45,7 @@ extension PullRequest {
         cursors = range.lowerBound..<min(end ?? Self.end, range.upperBound)
     }
 
-    /// Of the inventory's hashes and versions.
+    /// A checksum of the inventory's hashes and versions.
     var digest: UInt64 {
         inventory.reduce(0) { $0 &+ KeyHash.mix(EntryFrame.digest(hash: $1.hash, version: $1.version)) }
     }

@@ -5,7 +5,7 @@ struct DropQueue {
     /// The most items that one step removes; it bounds how long the shard's lock is held.
     static let stepItemsMax = 2048
 
-    /// In the order of their arrival. It may still list slices that were cancelled.
+    /// The slices in the order of their arrival. It may still list slices that were cancelled.
     private var order: [Int] = []
     private var slices: Set<Int> = []
 

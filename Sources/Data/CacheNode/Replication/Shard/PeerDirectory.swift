@@ -34,7 +34,7 @@ struct PeerDirectory: Sendable {
         var isStopping = false
         var isLate = false
 
-        /// As for `Peer`.
+        /// Whether the member can be given slices that it does not have.
         var canResync: Bool { isReachable && !isStopping }
     }
 
@@ -42,13 +42,13 @@ struct PeerDirectory: Sendable {
     /// Members that are late or may become so.
     private var watched: Set<PeerNumber> = []
     private var places: [SlotMember] = []
-    /// By number.
+    /// The members' slots and generations, by peer number.
     private var slots: [NodeSlot?] = []
     private var nodeGenerations: [NodeGeneration?] = []
 
     /// Members to which a stream was opened since `takeStreams`.
     private var streamed: Set<PeerNumber> = []
-    /// By the slot of the member's generation.
+    /// The statistics of each member, by the slot of its generation.
     private var statistics: [PeerStatistics] = []
     /// Whether a slice waits for the next lease renewal in order to continue without a replica.
     private var wantsLease = false

@@ -5,7 +5,7 @@ import SliceTable
 ///
 /// Any data counts, because an entry and its acknowledgement may both be queued behind requests and responses.
 package struct ReplicaProgress: Sendable {
-    /// By slot; 0 is never.
+    /// The times by slot; 0 stands for never.
     private var times: [Instant] = []
 
     subscript(slot: NodeSlot) -> Instant? {

@@ -2,12 +2,12 @@ package import CacheStore
 package import ClusterCore
 import SliceTable
 
-/// The seam to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` and `KeptDeletes` are
+/// The interface to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` and `KeptDeletes` are
 /// taken under them. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {
     func lock(_ shard: Int)
     func unlock(_ shard: Int)
-    /// Lets the threads go first that wait for this lock, which the caller does not hold.
+    /// Yields to the threads that wait for this lock, which the caller does not hold.
     func admitWaiters(_ shard: Int)
 }
 
@@ -211,7 +211,7 @@ package final class ShardTable: @unchecked Sendable {
         return body(&shard.pointee)
     }
 
-    /// What a tenant has in all shards.
+    /// The items and bytes that a tenant has in all shards.
     package func share(of tenant: UInt32) -> TenantShare {
         var share = TenantShare()
         withEach { share.add($0.store.tenantShares[tenant] ?? TenantShare()) }

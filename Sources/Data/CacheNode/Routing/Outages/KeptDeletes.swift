@@ -4,7 +4,7 @@ import PeerProtocol
 
 // A memcached that has crashed returns empty. A cluster returns from an outage with its items, among them those that
 // clients failed to delete meanwhile. So the coordinator keeps such deletes and carries them out later (`DeleteKeeper`). The
-// primary spares items that were written since (`ShardPlane.age`).
+// primary spares items that were written since (`ItemAge`).
 
 /// A delete that has failed.
 package struct KeptDelete: Hashable, Sendable {
