@@ -104,6 +104,7 @@ package final class World {
     var monitor = Monitor()
     var faults = FaultScope()
     var batch = DeleteBatch()
+    private(set) lazy var watch = ClusterWatch(self)
     /// A cache, because all nodes compute the same rings.
     private var rings: [RingOrder: RingOrder.Result] = [:]
 

@@ -28,6 +28,16 @@ struct Seeds: ExpressibleByArgument {
     }
 }
 
+/// An excuse by the name of its case.
+struct ExcuseName: ExpressibleByArgument {
+    let excuse: Excuse
+
+    init?(argument: String) {
+        guard let excuse = Excuse.allCases.first(where: { "\($0)" == argument }) else { return nil }
+        self.excuse = excuse
+    }
+}
+
 /// Which seeds, and how they are run.
 struct CourseOptions: ParsableArguments {
     @Option(help: "Run one random seed.")
@@ -79,6 +89,9 @@ struct Cluster: ParsableCommand {
 
     @Option(help: "Disable this replication rule on all nodes; 'replication-controls' lists the rules.")
     var without: ControlName?
+
+    @Option(help: "Fail unless the runs use this excuse, so that a schedule shows that its known fault is found.")
+    var expectExcuse: ExcuseName?
 
     @Option(help: "Read mode of the nodes: primary or nearest.")
     var reads: ReadPlace?
@@ -158,6 +171,10 @@ struct Cluster: ParsableCommand {
         }
         if printSchedule { return }
         if passed + failed > 1 || course.log { print((["excuses used:"] + excuses.table).joined(separator: "\n")) }
+        if let excuse = expectExcuse?.excuse, excuses[excuse] == 0 {
+            print("FAIL no run has used the excuse \(excuse); if its fault is fixed, remove the excuse")
+            failed += 1
+        }
         print("\(passed) passed, \(failed) failed")
         if failed > 0 { throw ExitCode.failure }
     }
@@ -182,6 +199,9 @@ struct Cluster: ParsableCommand {
                 + " \(outcome.misses) misses,\(rows ?? "")\(disk ?? "")"
                 + " trace \(String(outcome.trace, radix: 16)), took \(took)"
         )
+        for excuse in Excuse.allCases where excuse.isKnownFault && outcome.excuses[excuse] > 0 {
+            print("     known fault: \(excuse)")
+        }
         for failure in outcome.failures { print("     \(failure)") }
         // Flush, so that each result appears at once even in a pipe.
         fflush(nil)

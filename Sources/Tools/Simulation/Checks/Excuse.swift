@@ -38,6 +38,20 @@ package enum Excuse: String, CaseIterable, Sendable {
     case closeDropsPipelinedDeletes = "known fault: the unread deletes of a client that timed out never ran"
     /// A copy of the delete stays in a link's send queue, and runs as a new request when the link works again.
     case queuedDeleteRunsLate = "known fault: a failed delete has removed an item that was written after its retries"
+    /// A quarantined node leaves the ring after the re-replication delay, even if the others have no room for its items.
+    case quarantineEvicts = "known fault: a quarantined node's slices were copied to full nodes"
+    /// The search for a copy of an unreadable item does not wait for a replica that is restarting with its store.
+    case repairSkipsRestartingReplica = "known fault: an unreadable item was evicted while its replica restarted"
+    /// A node that cannot win an election by itself reports a lost log, although another node can.
+    case lateVotersLookLost = "known fault: status announced an empty cache while no log was lost"
+    /// A node counts as sick only beside the worst other member that is probed.
+    case sickNodesHideEachOther = "known fault: status did not name one of several sick nodes"
+    /// Repeated fences are no evidence against a node.
+    case flappingNodeUnnamed = "known fault: status did not name a node whose port flaps"
+    /// A constant delay looks like a distant zone, and `status` shows no round-trip times.
+    case delayedNodeUnnamed = "known fault: status did not name a node with a constant delay"
+
+    package var isKnownFault: Bool { rawValue.hasPrefix("known fault") }
 }
 
 /// How often each excuse was used.
@@ -60,7 +74,7 @@ package struct ExcuseCounts: Sendable {
         }
         return Excuse.allCases.map { excuse in
             let (count, name) = ("\(self[excuse])", "\(excuse)")
-            return "\(gap(after: count, 10))\(count) \(name)\(gap(after: name, 20))\(excuse.rawValue)"
+            return "\(gap(after: count, 10))\(count) \(name)\(gap(after: name, 30))\(excuse.rawValue)"
         }
     }
 }

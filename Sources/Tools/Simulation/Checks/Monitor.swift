@@ -104,6 +104,7 @@ extension World {
         watchFaultScope()
         monitor.looks += 1
         if monitor.looks.isMultiple(of: 10) {
+            watch.look()
             advanceRemovals()
             for process in processes where process.isAlive { watchFalseMisses(at: process) }
             if isCalm(since: time) { history.noteCalm(at: time) }
@@ -227,6 +228,7 @@ extension World {
 
     func observe(_ event: ControlEvent, _ process: Process) {
         guard process.node.isMember else { return }
+        watch.note(event)
         switch event {
         case .leaseGained: process.hasHadLease = true
         // Without a wipe or a restore, neither has a cause, and neither excuses anything.

@@ -304,6 +304,7 @@ extension World {
                 return bytes.count
             }
         }
+        watch.noteRequests(bytes: consumed)
         client.input.removeFirst(consumed)
         if client.isClosed, client.input.isEmpty { endWait(of: client, process) }
         finishTurn(process, thread)

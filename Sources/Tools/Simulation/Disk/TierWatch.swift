@@ -35,6 +35,7 @@ extension World {
         process.shards.withEach { shard in
             shard.store.observeEvictions { [unowned self, unowned process] hash, isLost in
                 monitor.hasEvicted = true
+                watch.noteEviction(of: hash, isLost: isLost, at: process)
                 guard process.disk != nil else { return losses.noteEviction(of: hash, .evicted, at: time) }
                 let hadCopy = process.disk?.disk.hasHadFault == true && hasHealthyCopy(of: hash, for: process)
                 process.tierWatch.evictions.append((hash, time, isLost, hadCopy))

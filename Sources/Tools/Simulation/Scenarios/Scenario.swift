@@ -301,6 +301,7 @@ extension Scenario {
             guard world.failures.count < 5, !world.monitor.isCutShort else { break }
             if step.effect != .none { world.monitor.isDisturbed = true }
             if step.effect == .generalFault { world.faults.noteFault(of: .everything) }
+            world.watch.prepare(for: step)
             perform(step, world, &strictErrors)
         }
         // Heal all faults. The cluster must then settle and answer every request.

@@ -102,13 +102,13 @@ struct MachineFaults {
     /// the cluster could not spare a node, or has the old program.
     mutating func replaceInTurn() -> [Scenario.Step]? {
         guard members.count >= 3, isFinalized else { return nil }
-        let isOrderly = Int.random(in: 0..<3, using: &random) == 0
+        let (isOrderly, isHasty) = (Int.random(in: 0..<3, using: &random) == 0, flip())
         var steps = Self.calm
         for old in members.shuffled(using: &random).prefix(Int.random(in: 2...3, using: &random)) {
             let new = machineCount
             noteAddedNode()
             members.removeAll { $0 == old }
-            steps += [.addNode, .awaitReady(new, 60_000), run(flip() ? 0...1500 : 1500...6000)]
+            steps += [.addNode, .awaitReady(new, 60_000), run(isHasty ? 0...300 : 300...6000)]
             if isOrderly { steps += [.stop(old), .awaitEnd(old, 30_000)] }
             steps += [.retire(old), setSeeds(Array(members.suffix(3)))]
         }

@@ -15,7 +15,11 @@ struct OperationDraw {
     /// The steps of one operation in about three calls in ten; nil if the caller should draw another fault.
     mutating func next(_ machines: inout MachineFaults) -> [Step]? {
         let members = machines.members
-        if isDrawn(oneIn: 14) { return OverlapDraw.sicken(members, using: &random) + [run(2000...9000), .heal] }
+        if isDrawn(oneIn: 14) {
+            // The longer ones last until `status` must name the node, and until a quarantined node leaves the ring.
+            let wait = run(isDrawn(oneIn: 2) ? 2000...9000 : 11_500...14_000)
+            return OverlapDraw.sicken(members, using: &random) + [wait, .heal]
+        }
         if isDrawn(oneIn: 30), let steps = machines.addStrangers() { return steps }
         if isDrawn(oneIn: 25), let steps = machines.replaceInTurn() {
             // A zone may be left without a node.
