@@ -391,7 +391,7 @@ package final class World {
         case .command(let command):
             thread.turn.context = context(process, at: time)
             if case .checkpoint = command {
-                if options.load.hasLightNodes || process.node.savesOnStop {
+                if options.load.hasLightNodes || process.node.savesOnStop || process.node.disk != nil {
                     process.checkpointHashes = itemHashes(at: process)
                 }
                 watchTier(of: process)

@@ -40,6 +40,8 @@ struct Monitor {
     var hasHadThree = false
     /// More nodes are impaired than there are replicas beside the primary.
     var isLossAllowed = false
+    /// A side of a split was discarded, and a member has been down since. Its return can empty further slices.
+    var isMergeIncomplete = false
     /// The fewest replicas that the cluster may have been using since it last settled.
     var replicas = 0
     /// Some machine has been configured so that a side without a quorum may serve.
@@ -250,7 +252,7 @@ extension World {
         case .rejoins:
             process.hasRejoined = true
             if let forkedAt = process.forkedAt.take(), !isSafe { history.discardMisses(since: forkedAt) }
-            if !isSafe { monitor.isLossAllowed = true }
+            if !isSafe { (monitor.isLossAllowed, monitor.isMergeIncomplete) = (true, true) }
         default: break
         }
     }
@@ -455,7 +457,8 @@ extension World {
         let emptyIndices = (0..<Slice.count).map { member.control.emptyIndex(of: $0) }
         losses.settle(emptyIndices: emptyIndices, isLossAllowed: monitor.isLossAllowed, at: time)
         endSplit()
-        monitor.isLossAllowed = isSplit
+        if runningMembers.count == members.count { monitor.isMergeIncomplete = false }
+        monitor.isLossAllowed = isSplit || monitor.isMergeIncomplete
         if runningMembers.count >= 3 { monitor.hasHadThree = true }
         monitor.replicas = (members.map(\.replicas) + runningMembers.map { $0.control.replicas }).min() ?? 0
         endRecovery()

@@ -1,3 +1,5 @@
+import CacheNode
+
 /// Items that one client deletes in a single pipeline, as `delete_many` does. If it times out and closes, the deletes
 /// must run all the same.
 struct DeleteBatch {
@@ -71,6 +73,9 @@ struct DeleteBatch {
             return true
         }
         guard let first = left.first else { return }
+        var doubtfulCount: UInt64 = 0
+        for member in world.runningMembers { member.shards.withEach { doubtfulCount += $0.counters.doubtfulDeletes } }
+        if left.count <= doubtfulCount { return world.history.use(.doubtfulDelete) }
         world.fail("DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(first)")
     }
 }

@@ -25,13 +25,23 @@ extension World {
     }
 
     /// Starts the writer of a new process.
-    func startDisk(_ driver: DiskDriver, in process: Process) {
+    func startDisk(_ driver: DiskDriver, in process: Process, kept: KeptMemory?) {
         process.disk = driver
         driver.start(in: process)
         guard let start = diskStatistics(of: process)?.start else { return }
         log("the disk of \(process.node.name) is \(start)")
         // With a healthy disk this excuses nothing.
-        if start == .discarded, driver.disk.hasHadFault { noteLostStore(of: process.node.index) }
+        guard start == .discarded, driver.disk.hasHadFault else { return }
+        noteLostStore(of: process.node.index)
+        // A kept store goes on without the items that were on the disk. Another node of their slice must supply them.
+        for hash in kept?.hashes.subtracting(itemHashes(at: process)) ?? [] {
+            let slice = Slice.index(of: hash)
+            let hasCopy = runningMembers.contains { other in
+                other !== process
+                    && other.shards.withShard(other.shards.index(of: slice)) { $0.serves(slice) || $0.isEqual(slice) }
+            }
+            if !hasCopy { losses.noteEviction(of: hash, .lostOnDisk, at: time) }
+        }
     }
 
     func diskStatistics(of process: Process) -> DiskStatistics? {

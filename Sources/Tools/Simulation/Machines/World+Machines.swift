@@ -130,7 +130,7 @@ extension World {
         log("\(node.name) starts in generation \(generation)")
         monitor.isDisturbed = true
         if node.isMember { faults.noteChange(of: .node(index)) }
-        if let disk { startDisk(disk.driver, in: process) }
+        if let disk { startDisk(disk.driver, in: process, kept: kept) }
         adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()
@@ -346,9 +346,12 @@ extension World {
         }
     }
 
-    /// Sends an operator's request to a node.
+    /// Sends an operator's request to a node. A paused process reads it when it resumes.
     package func order(_ order: NodeOrder, _ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
+        if process.isPaused {
+            return process.backlog.append(.application { [unowned self] in self.order(order, index) })
+        }
         let thread = process.threads[0]
         if case .refused(let refusal) = tell(process, { $0.carryOut(order, &$1) }) {
             log("\(nodes[index].name) is told: \(order), and refuses: \(refusal)")
@@ -393,9 +396,10 @@ extension World {
         return isOn ? release : nil
     }
 
-    /// SIGTERM: hands off what it serves and ends.
+    /// SIGTERM: hands off what it serves and ends. A paused process gets the signal when it resumes.
     package func stop(_ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
+        if process.isPaused { return process.backlog.append(.application { [unowned self] in stop(index) }) }
         log("\(nodes[index].name) is told to stop")
         noteStop(of: index, keepsItems: nodes[index].savesOnStop)
         let thread = process.threads[0]

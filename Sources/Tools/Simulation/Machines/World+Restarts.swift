@@ -9,7 +9,7 @@ import SimulationSupport
 struct KeptMemory {
     var checkpoint: StoreCheckpoint
     var contents: [UInt8]
-    /// Those of its items, if the next store may be too small for them.
+    /// Those of its items, if the next store may be too small for them or lose its disk.
     var hashes: Set<UInt64> = []
     /// If only a part of it was saved.
     var bytesMax: Int?

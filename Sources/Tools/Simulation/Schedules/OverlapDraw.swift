@@ -40,7 +40,7 @@ struct OverlapDraw {
         if hasSickness { fault = Self.sicken(members, using: &random) + [run(0...5000)] + fault + [.heal] }
         steps.replaceSubrange(range, with: fault)
         if hasDeletes {
-            steps = MachineFaults.calm + [.run(400), .storeBatch(200), .run(400)] + steps + MachineFaults.calm
+            steps = MachineFaults.calm + [.run(400), .storeBatch(200), .run(1000)] + steps + MachineFaults.calm
             steps.append(.checkBatch)
         }
         return true
