@@ -50,6 +50,23 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
         #expect(finding(after: [.init(losses: 1)], down: [0], seconds: 4) == nil)
     }
 
+    /// The check takes the fence delay from the machines' settings, which the nodes have not reloaded here.
+    @Test(arguments: [false, true])
+    func `a simulated cluster whose failover is too slow fails the run`(isSlow: Bool) {
+        var options = WorldOptions(seed: 1)
+        (options.nodes, options.clients) = (3, 0)
+        let world = World(options)
+        let usual = world.nodes[0].fenceDelayMilliseconds
+        for node in world.nodes where isSlow { node.fenceDelayMilliseconds = 10_000 }
+        world.startAll()
+        world.settle(within: 30_000)
+        world.run(milliseconds: 1000)
+        for node in world.nodes { node.fenceDelayMilliseconds = usual }
+        world.pause(2)
+        world.run(milliseconds: 5500)
+        #expect(world.failures.contains { $0.hasPrefix("SERVICE") } == isSlow, "\(world.failures)")
+    }
+
     @Test func `simultaneous faults beyond the tolerance promise nothing, unless it covers their zone`() {
         #expect(finding(after: [.init(losses: 1)], down: [0, 1]) == nil)
         #expect(finding(after: [.init(losses: 1, coversZone: true)], down: [0, 1]) != nil)
@@ -69,10 +86,10 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
     private func finding(_ before: (inout ItemsCheck) -> Void) -> Finding? {
         var check = ItemsCheck()
         let sizes = Dictionary(uniqueKeysWithValues: (0..<30).map { (UInt64($0), 100) })
-        _ = check.judge(isCalm: false, ownerCount: 2, at: second) { sizes }
+        _ = check.judge(isCalm: false, ownerCount: 2, slackBytes: 0, at: second) { sizes }
         before(&check)
         for hash in 0..<10 { check.noteEviction(of: UInt64(hash)) }
-        return check.judge(isCalm: false, ownerCount: 2, at: 2 * second) { sizes }
+        return check.judge(isCalm: false, ownerCount: 2, slackBytes: 0, at: 2 * second) { sizes }
     }
 
     @Test func `evictions that the writes do not explain fail the run`() throws {

@@ -14,6 +14,8 @@ extension ReplicationControl {
 
     static let brokenLinks: [ReplicationControl] = [
         link("relaysBrokenLinks", \.relaysBrokenLinks, .noNeedlessWait, "nodes=3; linkRace bothWays"),
+        // Only the relays tell `status` of a broken link.
+        link("relaysNameBrokenLinks", \.relaysBrokenLinks, .trueStatus, "nodes=3; cut n1 n2; run 12000"),
         link("returnsToDirectLinks", \.returnsToDirectLinks, .noNeedlessWait, "nodes=3; linkRace oneWay"),
         link("replacesSilentRelays", \.replacesSilentRelays, .noNeedlessWait, "nodes=5; linkRace relayPauses"),
         link("ignoresClosedRelays", \.ignoresClosedRelays, .noFalseBlame, "nodes=5; linkRace relayCrashes"),

@@ -54,6 +54,8 @@ package enum Invariant: String, Sendable {
     case rightReplies = "WRONG REPLY"
     /// A gateway fetches a hot value once for each version and epoch.
     case oneFetch = "FETCHES"
+    /// `status` announces no loss that does not follow, and names the node of a lasting fault.
+    case trueStatus = "TRUTH"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }

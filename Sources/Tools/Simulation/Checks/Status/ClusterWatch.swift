@@ -82,7 +82,11 @@ final class ClusterWatch {
     /// Runs all checks.
     func look() {
         if exchange(&settledAt, with: world.monitor.calmSince) != settledAt { items.noteSettled() }
-        for machine in faults.update(presentFaults(), at: world.time) { noteFailure(of: machine) }
+        for machine in faults.update(presentFaults(), at: world.time) {
+            noteFailure(of: machine)
+            // Each broken link is a fault of its own.
+            if case .brokenLinks(let peers) = faults[machine] { peers.dropFirst().forEach(noteFailure) }
+        }
         let running = world.runningMembers.filter { !$0.isPaused }
         let healthy = running.filter { faults[$0.node.index] == nil }
         let reports = healthy.prefix(Self.observersMax).map { Report($0, condition(of: $0)) }
@@ -188,7 +192,17 @@ final class ClusterWatch {
         quarantinedSince = isQuarantining ? quarantinedSince ?? world.time : nil
         if let quarantinedSince, hasJustLasted(since: quarantinedSince) { items.noteLongQuarantine() }
         let owners = (running.map { $0.control.replicas }.max() ?? 0) + 1
-        report(items.judge(isCalm: !world.monitor.isDisturbed, ownerCount: owners, at: world.time, stored: itemSizes))
+        // A node may evict a large value for a small one, or for a large write that came just before the fault.
+        let batchBytes = world.options.load.largeOneIn > 0 ? running.count << 20 : 0
+        report(
+            items.judge(
+                isCalm: !world.monitor.isDisturbed,
+                ownerCount: owners,
+                slackBytes: batchBytes,
+                at: world.time,
+                stored: itemSizes
+            )
+        )
     }
 
     private func itemSizes() -> [UInt64: Int] {

@@ -33,10 +33,16 @@ struct ItemsCheck {
     }
 
     /// - Parameter stored: the size of each item by its hash, for a new period. It is only evaluated during a fault.
-    mutating func judge(isCalm: Bool, ownerCount: Int, at time: UInt64, stored: () -> [UInt64: Int]) -> Finding? {
+    mutating func judge(
+        isCalm: Bool,
+        ownerCount: Int,
+        slackBytes: Int,
+        at time: UInt64,
+        stored: () -> [UInt64: Int]
+    ) -> Finding? {
         // Each node of a slice may evict another item for a write.
         let explained = (requestBytes.previous + requestBytes.present) * ownerCount
-        if !hasShrunk, evictedBytes > explained + storedBytes / Self.slackOneIn {
+        if !hasShrunk, evictedBytes > explained + slackBytes + storedBytes / Self.slackOneIn {
             defer { endPeriod() }
             return Finding(
                 text: "ITEMS: \(evictedBytes) of \(storedBytes) bytes were evicted, writes explain \(explained),"
