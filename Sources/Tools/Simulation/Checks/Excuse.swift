@@ -29,7 +29,7 @@ package enum Excuse: String, CaseIterable, Sendable {
     case noRoom = "error: a large value found no room"
 
     case staleInSplit = "stale: both sides of a split were serving"
-    case doubtfulDelete = "stale: a kept delete has spared an item whose age was in doubt, and has counted that"
+    case doubtfulDelete = "stale: a kept delete has spared an item whose age was in doubt"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
 
     // Known faults of the product. Each excuse is to be removed with its fault.

@@ -104,6 +104,7 @@ extension World {
     func checkInvariants() {
         if areReplicasExhausted { monitor.isLossAllowed = true }
         watchFaultScope()
+        DeleteBatch.watchClock(in: self)
         monitor.looks += 1
         if monitor.looks.isMultiple(of: 10) {
             watch.look()

@@ -1,4 +1,6 @@
 import CacheNode
+import ClusterControl
+import ClusterCore
 
 /// Items that one client deletes in a single pipeline, as `delete_many` does. If it times out and closes, the deletes
 /// must run all the same.
@@ -12,6 +14,8 @@ struct DeleteBatch {
     private var receiver: (process: Process, time: UInt64)?
     /// Keys whose deletes were unread when their connection was reset. Looked up only.
     private var unread: Set<Substring> = []
+    /// The receiver's cluster time has stood still since, so it has dated its kept deletes too early.
+    private var hasTimeStoodStill = false
 
     private static func key(_ number: Int) -> String { "d\(number)" }
 
@@ -46,6 +50,14 @@ struct DeleteBatch {
         }
     }
 
+    /// Call it every few milliseconds.
+    static func watchClock(in world: World) {
+        guard let process = world.batch.receiver?.process, process.isAlive,
+            world.now(process).unixMilliseconds == process.clockSetting.floorMilliseconds
+        else { return }
+        world.batch.hasTimeStoodStill = true
+    }
+
     /// A node has closed a connection with this input.
     mutating func noteUnread(_ input: [UInt8]) {
         for line in String(decoding: input, as: UTF8.self).split(separator: "\r\n") where line.hasPrefix("delete d") {
@@ -75,7 +87,7 @@ struct DeleteBatch {
         guard let first = left.first else { return }
         var doubtfulCount: UInt64 = 0
         for member in world.runningMembers { member.shards.withEach { doubtfulCount += $0.counters.doubtfulDeletes } }
-        if left.count <= doubtfulCount { return world.history.use(.doubtfulDelete) }
+        if left.count <= doubtfulCount || world.batch.hasTimeStoodStill { return world.history.use(.doubtfulDelete) }
         world.fail("DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(first)")
     }
 }

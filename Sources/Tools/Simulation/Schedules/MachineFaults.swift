@@ -18,6 +18,8 @@ struct MachineFaults {
     private var outdated: Set<Int>
     private var mayRollBack: Bool
     private var isFinalized: Bool
+    /// Dead members that nobody has forgotten make a lost log need `henge form`.
+    private var hasRetired = false
     private let firstProgram: ClusterVersion
     private let hasOneSeed: Bool
     /// False once a changed setting has removed the bound on a takeover.
@@ -103,6 +105,7 @@ struct MachineFaults {
     mutating func replaceInTurn() -> [Scenario.Step]? {
         guard members.count >= 3, isFinalized else { return nil }
         let (isOrderly, isHasty) = (Int.random(in: 0..<3, using: &random) == 0, flip())
+        hasRetired = true
         var steps = Self.calm
         for old in members.shuffled(using: &random).prefix(Int.random(in: 2...3, using: &random)) {
             let new = machineCount
@@ -139,7 +142,7 @@ struct MachineFaults {
         // A new cluster would start at the newest version.
         mayRollBack = false
         let shuffled = members.shuffled(using: &random)
-        let victims = shuffled.prefix(flip() ? 1 : Int.random(in: 1...members.count, using: &random))
+        let victims = shuffled.prefix(flip() || hasRetired ? 1 : Int.random(in: 1...members.count, using: &random))
         let intact = shuffled.dropFirst(victims.count)
         let paused = intact.count >= 2 && flip() ? Array(intact.prefix(1)) : []
         var steps = paused.map(Scenario.Step.pause) + victims.map(step)
