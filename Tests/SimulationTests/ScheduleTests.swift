@@ -71,20 +71,21 @@ import Testing
         #expect(Schedule.Option.allCases.filter { !options.contains($0.rawValue) } == [.takesOvertaken])
     }
 
-    /// The faults of a schedule that are under way at a planned change, or begin within 0.2 s after it.
+    /// The faults of a schedule that are under way at a planned change, or begin within a second after it.
     private func meetings(in steps: [Scenario.Step]) -> [(fault: String, change: String)] {
-        var (found, faults): ([(fault: String, change: String)], [String]) = ([], [])
+        var (found, faults): ([(fault: String, change: String)], [Scenario.Step]) = ([], [])
         var lastChange: String?
         for step in steps {
             switch step {
-            case .heal, .settle, .start, .startAll, .resume: (faults, lastChange) = ([], nil)
-            case .run(let milliseconds): if milliseconds > 200 { lastChange = nil }
+            case .heal, .settle, .startAll: (faults, lastChange) = ([], nil)
+            case .start(let node), .resume(let node): faults.removeAll { $0.nodes.first == node }
+            case .run(let milliseconds): if milliseconds > 1000 { lastChange = nil }
             case .addNode, .drain, .stop, .restart:
                 lastChange = kind(of: step)
-                found += faults.map { ($0, kind(of: step)) }
+                found += faults.map { (kind(of: $0), kind(of: step)) }
             case _ where step.isFault:
                 if let lastChange { found.append((kind(of: step), lastChange)) }
-                faults.append(kind(of: step))
+                faults.append(step)
             default: break
             }
         }
