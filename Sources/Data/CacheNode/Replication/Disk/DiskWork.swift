@@ -26,8 +26,12 @@ struct DiskWork {
 
     mutating func advance(_ shards: ShardTable, _ turn: inout Turn) {
         reads.advance(to: turn.now.instant)
-        var urgency = cleaner.advance(&reads, now: turn.now) { index, body in
-            shards.withShard(index) { body(&$0.store) }
+        var urgency = DiskCleaner.Urgency.soon
+        // The cleaner also removes what has expired by its time.
+        if !(0..<shards.count).contains(where: { shards.withShard($0) { $0.awaitsClusterTime } }) {
+            urgency = cleaner.advance(&reads, now: turn.now) { index, body in
+                shards.withShard(index) { body(&$0.store) }
+            }
         }
         for (index, job, batch) in running where batch.isComplete {
             shards.step(index) { $0.finish(job, batch, &turn) }

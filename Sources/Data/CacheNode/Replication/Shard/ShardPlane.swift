@@ -33,8 +33,12 @@ package struct ShardPlane: ~Copyable {
     private var censuses = CensusCache()
     /// The time of the last timer tick.
     private var advancedAt = Instant(nanoseconds: 0)
+    /// The store has items of an earlier process, and this one has had no lease yet. Until then the time is only this
+    /// machine's wall clock, which may be ahead, so housekeeping would remove items that have not expired.
+    private(set) var awaitsClusterTime: Bool
 
     init(store: consuming Shard, configuration: ReplicationConfiguration) {
+        awaitsClusterTime = store.statistics.items > 0
         primary = PrimarySide(slices: store.slices.count, configuration)
         replica = ReplicaSide(configuration)
         features = ShardFeatures(slices: store.slices, nodeMemoryBytes: store.configuration.memoryBytes, configuration)
@@ -103,7 +107,8 @@ package struct ShardPlane: ~Copyable {
         // The budget scales with the elapsed time, so that the work per second does not depend on the tick rate.
         let turns = Int(clamping: now.milliseconds(since: min(advancedAt, now)) / 10)
         advancedAt = now
-        core.store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24)))
+        if turn.context.mayServe { awaitsClusterTime = false }
+        if !awaitsClusterTime { core.store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24))) }
         if core.hasDisk { features.disk.repairs.advance(&core, &turn) }
     }
 
