@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
+import Membership
 
 /// A request that has failed, as far as `FaultScope` needs it.
 struct FailedRequest {
@@ -136,6 +137,19 @@ extension World {
         }
         if !nodes.contains(where: { isReliable($0) && weight(of: $0.index) > 0 && $0.process?.drainFinished != true }) {
             faults.noteFault(of: .everything)
+        }
+    }
+
+    /// Where the partition policy allows forks, a node stops serving until a member that returns has reported its fork.
+    func watchReturns(_ event: MembershipEvent, at process: Process) {
+        switch event {
+        case .down(let id, _): process.downMembers.insert(id)
+        case .restarted(let record): process.downMembers.remove(record.id)
+        case .refuted(let id, _):
+            if process.downMembers.remove(id) != nil, !process.control.snapshot(now: now(process)).isSafe {
+                faults.noteFault(of: .node(process.node.index))
+            }
+        default: break
         }
     }
 

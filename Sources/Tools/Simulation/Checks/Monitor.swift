@@ -238,6 +238,7 @@ extension World {
         case .recovered, .forkDetected:
             if !monitor.replacedDirectories.isEmpty { excuseLostLog() }
         case .separated: noteFork(at: process)
+        case .membership(let event): watchReturns(event, at: process)
         case .quarantined(let name, let evidence): checkQuarantine(of: name, evidence, at: process)
         case .drained:
             process.drainFinished = true

@@ -45,6 +45,9 @@ final class Client {
 
     var isIdle: Bool { inFlight.isEmpty && application?.isIdle != false }
 
+    /// If so, its requests may wait for memory that other clients' requests hold, whatever their keys are.
+    var isWorkerShortOfMemory: Bool { process?.workers[thread - 1].plane.isShortOfMemory == true }
+
     private func closeSession() {
         if let session { process?.workers[thread - 1].plane.close(session) }
     }
@@ -100,7 +103,7 @@ extension World {
                 // A paused node is excused, because it replies when it resumes.
                 let patience = Self.clientPatienceMilliseconds * 1_000_000
                 if let process = client.process, !process.isPaused, time - process.resumedAt > patience,
-                    !mayWaitForMemory(client, process)
+                    !mayWaitForMemory(client)
                 {
                     fail("client \(client.index) got no answer from \(client.process?.node.name ?? "") in 12 s")
                 }
@@ -130,8 +133,8 @@ extension World {
     }
 
     /// A wait for memory has no deadline. During a fault, each large request ahead of it may hold the memory until its timeout.
-    private func mayWaitForMemory(_ client: Client, _ process: Process) -> Bool {
-        process.workers[client.thread - 1].plane.isShortOfMemory && !isCalm(since: client.sentAt)
+    private func mayWaitForMemory(_ client: Client) -> Bool {
+        client.isWorkerShortOfMemory && !isCalm(since: client.sentAt)
     }
 
     func connect(_ client: Client) {

@@ -27,11 +27,9 @@ extension World {
         else { return }
         log("client \(client.index) times out at \(process.node.name)")
         monitor.errors += 1
-        judgeFailure(
-            .clientTimeout,
-            client.inFlight[0].failed(at: process, timeoutMilliseconds: timeout),
-            "\(client.inFlight[0].kind) timed out at \(process.node.name)"
-        )
+        var request = client.inFlight[0].failed(at: process, timeoutMilliseconds: timeout)
+        if client.isWorkerShortOfMemory { request.keys = nil }
+        judgeFailure(.clientTimeout, request, "\(client.inFlight[0].kind) timed out at \(process.node.name)")
         for command in client.inFlight { history.abandon(command, at: time) }
         hangUp(client)
     }

@@ -166,6 +166,8 @@ final class Process {
     var forkedAt: UInt64?
     /// Whether it has discarded its side of a split.
     var hasRejoined = false
+    /// The members whose present generation its gossip has declared down.
+    var downMembers: Set<NodeID> = []
     /// When its disk has finished all syncs that were asked for.
     var lastSyncEnd: UInt64 = 0
     /// When its last pause began and ended.

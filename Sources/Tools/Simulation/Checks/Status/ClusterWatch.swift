@@ -150,7 +150,9 @@ final class ClusterWatch {
     }
 
     private func outage(_ healthy: [Process], _ reports: [Report]) -> ServiceCheck.Outage? {
-        if let process = healthy.first(where: { $0.hasHadLease && !world.isServing($0) }) {
+        // A node that stops gives up its lease, and then waits for the open requests of its clients.
+        let staying = healthy.filter { !$0.control.lifecycle.isDrainingClients }
+        if let process = staying.first(where: { $0.hasHadLease && !world.isServing($0) }) {
             let lacksVoters = reports.contains { _, condition in
                 condition.members.count { $0.isLiving && $0.isVoter } * 2 <= condition.votes
             }
