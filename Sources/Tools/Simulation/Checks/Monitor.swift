@@ -319,7 +319,8 @@ extension World {
             guard process.control.hasAllVoters else { return "\(process.node.name) misses voters" }
             if let ring, ring != snapshot.ringHash { return "\(process.node.name) has another ring" }
             ring = snapshot.ringHash
-            if let damped = snapshot.members.first(where: \.record.isDamped) {
+            // Only the member itself clears the flag, so it stays in the record of one that has ended.
+            if let damped = snapshot.members.first(where: { $0.record.isDamped && $0.record.isLiving }) {
                 return "\(damped.record.name) is damped"
             }
             let living = snapshot.members.count { $0.record.isLiving }

@@ -113,6 +113,7 @@ struct DiskRaceScript {
     // MARK: - Races
 
     private mutating func stall(_ key: Int, _ client: ScriptedClient) {
+        awaitRecordInFile(key)
         let (milliseconds, began): (UInt64, UInt64) = (4000, world.time)
         world.breakDisk(primary, .stall, milliseconds: milliseconds)
         let (waiting, other) = (ScriptedClient(world, at: 0).get(key), newKey(at: primary))
@@ -246,6 +247,20 @@ struct DiskRaceScript {
         let client = ScriptedClient(world, at: index)
         for _ in 0..<3 { client.set(newKey(at: index), valueBytes: largeValueBytes).wait() }
         awaitDemotion()
+    }
+
+    /// `diskAfter` counts cluster time, which pauses at a node whose clock was ahead. All items then move at once, and a disk
+    /// that stalls while it is behind holds up writes for a second.
+    private func awaitRecordInFile(_ key: Int) {
+        guard let process = world.nodes[primary].process else { return }
+        let hash = world.hash(of: "r\(key)")
+        let isInFile = world.run(atMostMilliseconds: 10_000) {
+            process.shards.withShard(process.shards.index(of: Slice.index(of: hash))) {
+                $0.store.diskItem(hash: hash, now: world.now(process))?.isBuffered == false
+                    && $0.store.disk?.keepsUp == true
+            }
+        }
+        if !isInFile { world.fail("a race cannot go on: r\(key) has not reached the disk") }
     }
 
     private func failOver() {
