@@ -26,6 +26,8 @@ struct DesiredPlacement {
 
     var isHandingOff: Bool { isStopping || isQuarantined }
 
+    var hasRing: Bool { desired != nil }
+
     /// Whether the ring gives each slice more than one node.
     var wantsReplicas: Bool { (desired?.ownerCount ?? 1) > 1 }
 

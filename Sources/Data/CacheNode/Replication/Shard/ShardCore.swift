@@ -123,8 +123,14 @@ struct ShardCore: ~Copyable {
         markDue(dependingOn: SliceSchedule.ChangedPeers())
     }
 
+    /// A restarted node gets its slices back before its first ring, so until then its peers stand for replicas.
+    mutating func followPeers() {
+        if !placement.hasRing { store.recordsEvictions = sharesEvictions }
+    }
+
     private var sharesEvictions: Bool {
         guard capabilities.hasSharedEvictions, configuration.rules.sharesEvictions else { return false }
+        guard placement.hasRing else { return !peers.members.isEmpty }
         // When one of a pair leaves the ring, the slices keep both copies until it has handed off.
         return placement.wantsReplicas || (!peers.members.isEmpty && placement.hasOneNode)
     }

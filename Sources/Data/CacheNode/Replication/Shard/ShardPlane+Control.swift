@@ -102,6 +102,7 @@ extension ShardPlane {
             isStopping: isStopping || isQuarantined,
             now: now
         )
+        core.followPeers()
         if isChanged, isStopping { primary.resyncs.slots.notePlannedStop(now: now) }
         if isChanged { for slot in [oldSlot, slot] { core.schedule.markDue(peer, slot: slot) } }
     }
