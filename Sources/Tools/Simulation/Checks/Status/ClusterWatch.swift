@@ -153,8 +153,12 @@ final class ClusterWatch {
         // A node that stops gives up its lease, and then waits for the open requests of its clients.
         let staying = healthy.filter { !$0.control.lifecycle.isDrainingClients }
         if let process = staying.first(where: { $0.hasHadLease && !world.isServing($0) }) {
-            let lacksVoters = reports.contains { _, condition in
-                condition.members.count { $0.isLiving && $0.isVoter } * 2 <= condition.votes
+            let running = world.runningMembers.map(\.node.id)
+            let lacksVoters = reports.contains { process, condition in
+                // While the voters change, both lists need a quorum. Only a voter's own log has them.
+                let isVoter = condition.members.contains { $0.name == process.node.name && $0.isVoter }
+                return condition.members.count { $0.isLiving && $0.isVoter } * 2 <= condition.votes
+                    || isVoter && !process.control.isQuorum(running.contains)
             }
             return .init(text: "\(process.node.name) has no lease", lacksLease: true, lacksVoters: lacksVoters)
         }
