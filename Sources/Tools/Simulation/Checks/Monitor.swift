@@ -438,7 +438,10 @@ extension World {
     /// Waits until the cluster has settled. Fails if that takes longer than `limit` milliseconds.
     package func settle(within limit: UInt64) {
         var last: String?
+        // A cluster that may go on without a quorum has done so by then.
+        let patience = time + 8_000_000_000
         let isDone = runUnlessQuorumIsRetired(atMostMilliseconds: limit) {
+            if time >= patience { repeatNeededStarts() }
             last = unrest()
             return last == nil || hasFailedOften
         }

@@ -159,6 +159,7 @@ final class Process {
     var workersTurn: Range<UInt64> = 0..<0
     var isAlive = true
     var isPaused = false
+    var wasToldToStop = false
     /// See `KeptMemory.hashes`.
     var checkpointHashes: Set<UInt64> = []
     var hasHadLease = false
@@ -293,6 +294,8 @@ final class SimulatedNode {
     /// Of the disk tier.
     var disk: SimulatedDisk?
     var savesOnStop = false
+    /// Whether it was to start while its last process was still stopping, and has not started since.
+    var hasMissedStart = false
     /// What the last process has left for the next one.
     var keptMemory: KeptMemory?
     var handoff: Handoff?

@@ -15,6 +15,7 @@ extension World {
     /// Starts the process of a machine: a new generation, with only what the last process has left for it.
     package func start(_ index: Int) {
         let node = nodes[index]
+        node.hasMissedStart = node.process.map { $0.isAlive && $0.wasToldToStop } ?? false
         if node.process?.isAlive == true { return }
         if case .removed = node.role { return }
         if node.isRetired { return }
@@ -139,6 +140,18 @@ extension World {
     /// Starts every member that is not running.
     package func startAll() {
         for node in members { start(node.index) }
+    }
+
+    /// Repeats the starts that came while a process was still stopping, if the cluster cannot settle without those nodes:
+    /// the others have no quorum, or a blank node has no seed. Otherwise it must settle while they stay down.
+    func repeatNeededStarts() {
+        let missed = members.filter { $0.hasMissedStart && $0.process == nil }
+        if missed.isEmpty { return }
+        let running = runningMembers
+        let (ids, withLog) = (running.map(\.node.id), running.filter { $0.control.logIdentity != 0 })
+        let lacksQuorum = !running.contains { isServing($0) || $0.control.isQuorum(ids.contains) }
+        let lacksSeed = withLog.count < running.count && !withLog.contains { seeds.contains($0.node.index) }
+        for node in missed where lacksQuorum || lacksSeed && seeds.contains(node.index) { start(node.index) }
     }
 
     /// The second machine and those of a second cluster are named by their host names, the others by address. A cluster's
@@ -399,6 +412,7 @@ extension World {
     /// SIGTERM: hands off what it serves and ends. A paused process gets the signal when it resumes.
     package func stop(_ index: Int) {
         guard let process = nodes[index].process, process.isAlive else { return }
+        process.wasToldToStop = true
         if process.isPaused { return process.backlog.append(.application { [unowned self] in stop(index) }) }
         log("\(nodes[index].name) is told to stop")
         noteStop(of: index, keepsItems: nodes[index].savesOnStop)
