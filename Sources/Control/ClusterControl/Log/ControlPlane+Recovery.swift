@@ -64,6 +64,9 @@ extension ControlPlane {
 
     /// With a lease, persists the members; without one, tells the log whether all of them are accounted for.
     mutating func advanceRecovery(_ call: inout ControlCall) {
+        // A former member that has forked the log while it waited for its seeds is now the only voter, and needs no seed.
+        let resumes = !membership.isJoined && log.table.branches.all.last?.founder == log.nodeGeneration
+        if resumes { withMembership(&call) { _ = $0.formWithoutMajority(now: $1, effects: &$2) } }
         guard membership.isJoined, !localLog.isBeingReplaced else { return }
         if recovery.memory.hasUnreportedWrites, log.arrival == nil { keep(hasUnreportedWrites: false, &call) }
         guard leaseUntil > call.now.instant else {
