@@ -78,6 +78,7 @@ extension ControlPlane {
             localLog.log.noteConnection(now: call.now.instant)
             tellReport(to: index, &call.turn)
             sendKeys(to: index, &call.turn)
+            if lifecycle.isDeparting { call.turn.send(.stopping, to: peer) }
         }
     }
 
