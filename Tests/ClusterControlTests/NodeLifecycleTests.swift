@@ -46,6 +46,18 @@ import Testing
         #expect(lifecycle.advance(to: .at(240), handedOff) == nil)
     }
 
+    @Test func `a node that has stopped serving passes on the leadership for as long as it has it`() {
+        var lifecycle = ready()
+        let leading = NodeLifecycle.Progress(leadsOthers: true)
+        #expect(lifecycle.stop(now: .at(0)) == .handOff)
+        #expect([10, 900].map { lifecycle.advance(to: .at($0), leading) } == [nil, nil])
+        #expect(lifecycle.advance(to: .at(1000), handedOff) == .stopServing(isLeaving: false))
+        #expect(lifecycle.advance(to: .at(1010), ended) == .checkpoint)
+        let actions = [1020, 1419, 1420, 1421, 1820].map { lifecycle.advance(to: .at($0), leading) }
+        #expect(actions == [nil, nil, .handOffLead, nil, .handOffLead])
+        #expect(lifecycle.advance(to: .at(3000), nothing) == nil)
+    }
+
     @Test func `deadlines end a handoff and a wait for clients that make no progress`() {
         var lifecycle = ready()
         _ = lifecycle.stop(now: .at(0))

@@ -83,14 +83,15 @@ extension ControlPlane {
         var primaryCount = 0
         var progress = NodeLifecycle.Progress(
             hasGenerationEnded: log.table.hasEnded(peers.own.nodeGeneration),
-            isLogWriting: log.isWriting
+            isLogWriting: log.isWriting,
+            leadsOthers: log.leader == log.id && log.appliedVoters.all != [log.id]
         )
         if lifecycle.isHandingOff, lifecycle.isDeparting {
             primaryCount = log.table.primaryCount(by: peers.own.nodeGeneration)
             progress.isHandoffDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
             progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
         } else if lifecycle.isHandingOff {
-            progress.isHandoffDone = (log.leader != log.id || log.appliedVoters.all == [log.id]) && !log.isWriting
+            progress.isHandoffDone = !progress.leadsOthers && !log.isWriting
         }
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
         if primaryCount > 0 { call.effects.append(.log(.leftBehind(slices: primaryCount))) }

@@ -76,6 +76,8 @@ package struct NodeLifecycle: Sendable {
         var hasGenerationEnded = false
         /// A restart would wait for the disk while its clients are paused.
         var isLogWriting = false
+        /// This node leads the log, and is not its only voter.
+        var leadsOthers = false
     }
 
     /// How long a restart goes on forwarding after its checkpoint. The members are still busy with the end of its generation
@@ -88,6 +90,9 @@ package struct NodeLifecycle: Sendable {
     static let lastPauseMilliseconds: UInt64 = 500
     /// How long a restart waits for the log to end this generation, to get another leader, or to reach the disk.
     static let logMilliseconds: UInt64 = 1000
+    /// How long a node that has stopped serving leads the log before it passes that role on again. One attempt takes up to
+    /// an election timeout, and the leader accepts no proposals meanwhile.
+    static let leadRetryMilliseconds: UInt64 = 400
 
     private(set) var state = State.starting
     private var port = ClientPort()
@@ -104,6 +109,8 @@ package struct NodeLifecycle: Sendable {
     private var hasStoppedServing = false
     private(set) var hasCheckpoint = false
     private var lastPauseAt: Instant?
+    /// Set while this node leads the log although it has stopped serving.
+    private var leadRetryAt: Instant?
     private var stopAction = StopAction.handOff
     private var wasSignalled = false
     private let handoffMilliseconds: UInt64
@@ -282,6 +289,7 @@ package struct NodeLifecycle: Sendable {
 
     /// Leaves a state whose condition is met or whose deadline has passed.
     mutating func advance(to now: Instant, _ progress: Progress) -> Action? {
+        if isLeadRetryDue(now: now, progress) { return .handOffLead }
         switch state {
         case .announcing(let until) where until <= now: return handOff(now: now)
         case .handingOff(let until) where progress.isHandoffDone || until <= now:
@@ -305,6 +313,17 @@ package struct NodeLifecycle: Sendable {
         case .farewell(let until, _) where until <= now: return conclude()
         default: return nil
         }
+    }
+
+    /// A node that has left gossip no longer learns which members are down, so as the leader it would not replace their slices.
+    /// It can still be the leader because its successor has failed, or because it has won a later election.
+    private mutating func isLeadRetryDue(now: Instant, _ progress: Progress) -> Bool {
+        guard isInFarewell, progress.leadsOthers else {
+            leadRetryAt = nil
+            return false
+        }
+        if let leadRetryAt, now < leadRetryAt { return false }
+        return exchange(&leadRetryAt, with: now.advanced(byMilliseconds: Self.leadRetryMilliseconds)) != nil
     }
 
     private mutating func handOff(now: Instant) -> Action {
