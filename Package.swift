@@ -123,6 +123,7 @@ let package = Package(
         library("Base/CGcrypt", pkgConfig: "libgcrypt", apt: "libgcrypt20-dev"),
         pure("Protocols/Encryption", ["CGcrypt", "CSodium", "ClusterCore", "Membership"]),
         pure("Base/Accounts", ["CSodium", "ClusterCore", deque]),
+        pure("Base/FileChanges", ["ClusterCore"]),
         pure("Cluster/SliceTable", ["ClusterCore"]),
         pure("Cluster/Leases", ["ClusterCore", "Raft", "SliceTable"]),
         pure("Cluster/ClusterLog", ["ClusterCore", "Leases", "Raft", "SliceTable"]),
@@ -217,7 +218,7 @@ let package = Package(
             [
                 "Accounts", "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership",
                 "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Encryption", "Settings",
-                "SystemdSupport", "TLS", logging,
+                "FileChanges", "SystemdSupport", "TLS", logging,
             ]
         ),
         shell(
@@ -298,6 +299,7 @@ let package = Package(
         ),
         tests("ClusterCoreTests", ["ClusterCore"]),
         tests("ClusterLogTests", ["ClusterCore", "ClusterLog", "ClusterLogSimulation", "Raft", "SliceTable"]),
+        tests("FileChangesTests", ["ClusterCore", "FileChanges"]),
         tests("HashRingTests", ["ClusterCore", "HashRing"]),
         tests(
             "HengeCommandsTests",
@@ -321,7 +323,7 @@ let package = Package(
         tests(
             "ServerTests",
             [
-                "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "HengeCommands",
+                "Accounts", "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "HengeCommands",
                 "Membership", "NodeAdmin",
                 "NodeRuntime", "Persistence", "Reactor", "Restarts", "Encryption", "Settings", "Startup", logging,
             ]

@@ -167,7 +167,14 @@ class UsersTest(Users):
 
     def test_users_that_are_removed_are_let_go_and_the_others_stay(self) -> None:
         self.add_teams()
-        cluster = self.cluster(arguments=("--users-file", str(self.file)))
+        cluster = self.cluster(start=False)
+        links = [self.directory / f"{node.name}.users" for node in cluster.nodes]
+        for node, link in zip(cluster.nodes, links):
+            link.symlink_to(self.file)
+            node.arguments = [*node.arguments, "--users-file", str(link)]
+        cluster.start_all()
+        cluster.wait_ready()
+        cluster.wait_settled()
         shop, blog = (self.talk(cluster.nodes[0].client, (name, PASSWORD)) for name in ("shop", "blog"))
         # Two passwords at once, then the older one goes.
         self.edit("add", "shop", password="new")
@@ -190,14 +197,12 @@ class UsersTest(Users):
         self.assertEqual(blog.set("a", "1"), "STORED")
         # A node with another file is named.
         self.file.write_text(good)
-        self.edit("remove", "blog", password=None)
-        before = cluster.nodes[1].log.read_text().count("settings reloaded")
-        cluster.signal("n2", signal.SIGHUP)
-        nodes.poll(
-            "n2 has read it",
-            time.monotonic() + 20,
-            lambda: cluster.nodes[1].log.read_text().count("settings reloaded") > before,
-        )
+        other = self.directory / "other"
+        other.write_text(good)
+        edit(other, "remove", "blog", password=None)
+        links[1].unlink()
+        links[1].symlink_to(other)
+        self.reload(cluster)
         done = cluster.run("doctor", via="n1")
         self.assertEqual(done.returncode, 3, done.stdout)
         self.assertIn("n2's users file differs from n1's", done.stdout)

@@ -70,7 +70,7 @@ final class TestNode {
             workers: (0..<workers).map { _ in WorkerPort(waker: loop.waker) },
             control: ControlPort(waker: loop.waker),
             replication: ReplicationPort(waker: loop.waker),
-            logins: nil
+            logins: Logins(nil, waker: loop.waker)
         )
         group = ListenerGroup(loop: loop, shared: shared) { Issue.record("unexpected event \($0)") }
         hello = Hello(clusterName: Self.clusterName, node: id, generation: 1, lane: .control, worker: 0)

@@ -5,7 +5,7 @@ import Testing
 @Suite struct TidyTests {
     /// The targets without I/O. They must match those that Package.swift declares with `pure(…)`.
     private static let pureTargets = [
-        "Base/Accounts", "Base/ClusterCore", "Cluster/ClusterLog", "Cluster/HashRing",
+        "Base/Accounts", "Base/FileChanges", "Base/ClusterCore", "Cluster/ClusterLog", "Cluster/HashRing",
         "Cluster/Leases", "Cluster/Membership", "Cluster/Raft", "Cluster/SliceTable", "Control/ClusterControl",
         "Data/CacheNode", "Protocols/MemcacheProtocol", "Protocols/PeerProtocol", "Protocols/Encryption",
         "Store/CacheStore", "Tools/ClusterLogSimulation", "Tools/MembershipSimulation", "Tools/RaftSimulation",

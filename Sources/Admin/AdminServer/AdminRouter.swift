@@ -167,10 +167,33 @@ package struct AdminRouter: Sendable {
 
     /// Handles a request that another member forwarded. The response covers this node only; it is not fanned out.
     package func answer(member target: String) async -> (status: Int, body: [UInt8]) {
+        if target == Self.reloadQuestion { return await reloadForMember() }
         let (path, query) = Query.split(target)
         guard let route = Route(rawValue: path), route.isForMembers, !query.has("node") else { return (404, []) }
         let request = AdminRequest(method: "GET", target: target, host: nil, origin: .address(.v4(127 << 24 | 1)))
         let response = await answer(Call(route: route, query: query, request: request, reach: .node))
+        return (response.status, response.body)
+    }
+
+    // MARK: - Reloads of other members
+
+    /// What a member is sent to make it reload. No route has this path, so a reader cannot have it forwarded.
+    private static let reloadQuestion = "reload"
+
+    /// The named member's response; nil if that is this node.
+    private func reload(member name: String) async throws(AdministrationError) -> AdminResponse? {
+        guard let answer = try await administration.asNode?.ask(node: name, Self.reloadQuestion) else { return nil }
+        guard answer.status != 404 else {
+            throw .refused(check: "release", detail: "\(name) runs an older release: run 'henge reload' on its host")
+        }
+        let type = answer.status >= 400 ? Self.problemType : "application/json"
+        return AdminResponse(status: answer.status, contentType: type, body: answer.body)
+    }
+
+    private func reloadForMember() async -> (status: Int, body: [UInt8]) {
+        guard let node = administration.asNode else { return (404, []) }
+        let response: AdminResponse
+        do { response = Self.json(try await node.reload()) } catch { response = Self.problem(ProblemDocument(error)) }
         return (response.status, response.body)
     }
 
@@ -317,7 +340,9 @@ package struct AdminRouter: Sendable {
         case .tasks: return Self.json(await administration.tasks(call.reach))
         case .settings: return Self.json(await administration.settings())
         case .log: return Self.json(await administration.log())
-        case .reload: return Self.json(try await administration.reload())
+        case .reload:
+            if let name = try? call.body().node, let response = try await reload(member: name) { return response }
+            return Self.json(try await administration.reload())
         case .restart: return Self.json(try await administration.restart(try call.restartRequest()), status: 202)
         default:
             if let node = administration.asNode { return try await carryOut(call, at: node) }

@@ -28,6 +28,8 @@ package struct BridgeReport: Codable, Sendable {
     /// The share of the last minute's hits that came from the source, from 0 to 1; nil without a source or hits.
     package var sourceHitShare: Double?
     package var problems: [String] = []
+    /// Unusable files and certificates that expire soon, which do not affect the migration; nil if there are none.
+    package var warnings: [String]?
 
     package init(name: String, phase: String, old: String, next: String) {
         (self.name, self.phase, self.old, self.next) = (name, phase, old, next)

@@ -87,7 +87,7 @@ enum Route: String, CaseIterable {
         case .flush: ("POST", .admin, #"Flushes all items with {}, or the items of one tenant with {"tenant":"NAME"}."#)
         case .doctor: ("POST", .read, "Runs diagnostic checks between the members.")
         case .settingsCompare: ("POST", .read, "Returns the settings of all members for comparison.")
-        case .reload: ("POST", .operate, "Reloads this node's settings.")
+        case .reload: ("POST", .operate, #"Reloads the settings of this node, or of a member with {"node":"NAME"}."#)
         case .restart:
             (
                 "POST", .operate,

@@ -168,7 +168,9 @@ extension CommandContext {
     func editFile(_ path: String, initial: String? = nil, _ change: (String) throws -> String) throws {
         try lockingFile(path) {
             let text = if let initial, !hasFile(path) { initial } else { try readFile(path, Self.accessFileBytesMax) }
-            try replaceFile(path, try change(text))
+            let changed = try change(text)
+            // A node would not adopt a file of zero bytes, so the last entry could not be revoked.
+            try replaceFile(path, changed.isEmpty ? "# No entries.\n" : changed)
         }
     }
 }

@@ -26,7 +26,7 @@ package struct Setting: Sendable {
         /// A change needs a restart.
         case nothing
         case value
-        /// The file is read again, but a new path needs a restart.
+        /// The file is read again, also when it changes. A new path needs a restart, except that of a first users file.
         case fileContents
     }
 

@@ -7,6 +7,12 @@ package struct SettingsFile: Sendable {
     private(set) var values: [(setting: Setting, value: SettingValue, place: String)] = []
     /// Unknown keys, each with a suggested correction.
     private(set) var faults: [SettingsError] = []
+    /// Whether it has `applyOnChangeLine`.
+    let isAppliedOnChange: Bool
+
+    /// With this line, a running process applies the file's reloadable settings when the file changes. It is a comment,
+    /// because earlier releases refuse an unknown key, and may get the same file during an upgrade or a rollback.
+    package static let applyOnChangeLine = "# henge: apply on change"
 
     /// The largest file that is read, in bytes.
     package static let bytesMax = 1 << 20
@@ -16,6 +22,7 @@ package struct SettingsFile: Sendable {
     /// Throws `file:line:column: …` for invalid TOML. Keys that do not exist are `faults`.
     package init(name: String, text: String) throws(SettingsError) {
         self.name = name
+        isAppliedOnChange = text.split(whereSeparator: \.isNewline).contains { $0.unwrapped == Self.applyOnChangeLine }
         guard !text.utf8.contains(0) else { throw SettingsError("\(name): invalid TOML: contains a NUL byte") }
         if let fault = TOMLGuard.fault(in: text) { throw SettingsError(name + fault) }
         let root: TOMLTable

@@ -213,6 +213,9 @@ package struct ResolvedSettings: Sendable {
         return flags
     }
 
+    /// See `SettingsFile.applyOnChangeLine`.
+    package var isAppliedOnChange: Bool { layers.file?.isAppliedOnChange == true }
+
     /// The same layers with the files as they are now.
     package func readAgain(_ readFile: (_ path: String) throws -> String) throws -> ResolvedSettings {
         var layers = layers
@@ -237,6 +240,13 @@ package struct ResolvedSettings: Sendable {
     /// The settings whose defaults follow from memcached's options, with their values and origins.
     package var derived: [(key: String, value: String, origin: String)] {
         values(in: settings).filter { if case .derived = origins[$0.key] { origins[$0.key] != .disk } else { false } }
+    }
+
+    /// Copies the path of the users file from `newer`, if there is none yet. Returns the keys that it has changed.
+    package mutating func takeFirstUsersFile(from newer: ResolvedSettings) -> [String] {
+        guard settings.usersFile == nil, newer.settings.usersFile != nil, !settings.isWitness else { return [] }
+        settings.usersFile = newer.settings.usersFile
+        return ["client.users-file"]
     }
 
     /// Copies the reloadable settings from `newer`.

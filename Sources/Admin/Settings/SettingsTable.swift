@@ -119,7 +119,7 @@ package enum SettingsTable {
             group: .security,
             roles: [.node, .gateway],
             reload: .fileContents,
-            help: "PEM file with the server certificate and its chain for TLS clients; reloaded by 'henge reload'"
+            help: "PEM file with the server certificate and its chain for TLS clients"
         ),
         Setting(
             "client.tls-key",
@@ -128,7 +128,7 @@ package enum SettingsTable {
             group: .security,
             roles: [.node, .gateway],
             reload: .fileContents,
-            help: "PEM file with the private key for --tls-certificate; reloaded by 'henge reload'"
+            help: "PEM file with the private key for --tls-certificate"
         ),
         Setting(
             "client.tls-client-ca",
@@ -810,10 +810,7 @@ package enum SettingsTable {
             .file(\.adminCertificate),
             group: .security,
             reload: .fileContents,
-            help: """
-                PEM file with the certificate for the admin port; setting it enables TLS on that port; reloaded by \
-                'henge reload'
-                """
+            help: "PEM file with the certificate for the admin port; setting it enables TLS on that port"
         ),
         Setting(
             "admin.tls-key",
@@ -821,7 +818,7 @@ package enum SettingsTable {
             .file(\.adminKey),
             group: .security,
             reload: .fileContents,
-            help: "PEM file with the private key for --admin-tls-certificate; reloaded by 'henge reload'"
+            help: "PEM file with the private key for --admin-tls-certificate"
         ),
         Setting(
             "admin.metrics-listen",

@@ -63,16 +63,24 @@ package struct TLSIdentity: Hashable, Sendable {
 ///
 /// `@unchecked Sendable`: OpenSSL counts references and locks by itself, and nothing is set after `init`.
 package final class TLSContext: @unchecked Sendable {
+    /// The part of an earlier context that a new one takes over, instead of reading its files.
+    package enum Kept {
+        /// The certificate with its chain and its key.
+        case certificate(of: TLSContext)
+        /// The authorities for client certificates.
+        case authorities(of: TLSContext)
+    }
+
     let context: OpaquePointer
     let isServer: Bool
     /// Until when the certificate is valid, in Unix seconds; 0 for a client.
     package let expiresAt: Int64
 
     /// Reads certificate and key. Throws what is wrong with them, and in which file.
-    package init(_ identity: TLSIdentity) throws(TLSError) {
+    package init(_ identity: TLSIdentity, keeping kept: Kept? = nil) throws(TLSError) {
         let context = try Self.makeContext(TLS_server_method())
         do throws(TLSError) {
-            expiresAt = try Self.prepare(context, identity)
+            expiresAt = try Self.prepare(context, identity, kept)
         } catch {
             SSL_CTX_free(context)
             throw error
@@ -116,7 +124,11 @@ package final class TLSContext: @unchecked Sendable {
         return context
     }
 
-    private static func prepare(_ context: OpaquePointer, _ identity: TLSIdentity) throws(TLSError) -> Int64 {
+    private static func prepare(
+        _ context: OpaquePointer,
+        _ identity: TLSIdentity,
+        _ kept: Kept?
+    ) throws(TLSError) -> Int64 {
         ERR_clear_error()
         // The default callback would prompt for a passphrase on the terminal.
         SSL_CTX_set_default_passwd_cb(context) { _, _, _, _ in 0 }
@@ -125,19 +137,27 @@ package final class TLSContext: @unchecked Sendable {
         }
         _ = SSL_CTX_set_options(context, copenssl_server_options())
         copenssl_release_buffers(context)
-        guard SSL_CTX_use_certificate_chain_file(context, identity.certificate) == 1 else {
-            throw .last("cannot use the certificate in \(identity.certificate)")
-        }
-        guard SSL_CTX_use_PrivateKey_file(context, identity.key, SSL_FILETYPE_PEM) == 1 else {
-            throw .last("cannot use the private key in \(identity.key)")
-        }
-        guard SSL_CTX_check_private_key(context) == 1 else {
-            throw .last("the key in \(identity.key) does not match the certificate in \(identity.certificate)")
+        if case .certificate(let earlier) = kept {
+            var chain: OpaquePointer?
+            SSL_CTX_ctrl(earlier.context, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
+            let (certificate, key) = (
+                SSL_CTX_get0_certificate(earlier.context), SSL_CTX_get0_privatekey(earlier.context)
+            )
+            guard SSL_CTX_use_cert_and_key(context, certificate, key, chain, 1) == 1 else {
+                throw .last("cannot keep the certificate from \(identity.certificate)")
+            }
+        } else {
+            try readCertificate(context, identity)
         }
         if let authority = identity.clientAuthority {
-            guard SSL_CTX_load_verify_file(context, authority) == 1, let names = SSL_load_client_CA_file(authority)
-            else { throw .last("cannot use the certificates in \(authority)") }
-            SSL_CTX_set_client_CA_list(context, names)
+            if case .authorities(let earlier) = kept {
+                SSL_CTX_set1_cert_store(context, SSL_CTX_get_cert_store(earlier.context))
+                SSL_CTX_set_client_CA_list(context, SSL_dup_CA_list(SSL_CTX_get_client_CA_list(earlier.context)))
+            } else {
+                guard SSL_CTX_load_verify_file(context, authority) == 1, let names = SSL_load_client_CA_file(authority)
+                else { throw .last("cannot use the certificates in \(authority)") }
+                SSL_CTX_set_client_CA_list(context, names)
+            }
             let mode = SSL_VERIFY_PEER | (identity.requiresCertificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
             SSL_CTX_set_verify(context, mode, nil)
             // Without a session id context, a server that verifies clients refuses session resumption.
@@ -150,5 +170,17 @@ package final class TLSContext: @unchecked Sendable {
             ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1
         else { return 0 }
         return Int64(timegm(&end))
+    }
+
+    private static func readCertificate(_ context: OpaquePointer, _ identity: TLSIdentity) throws(TLSError) {
+        guard SSL_CTX_use_certificate_chain_file(context, identity.certificate) == 1 else {
+            throw .last("cannot use the certificate in \(identity.certificate)")
+        }
+        guard SSL_CTX_use_PrivateKey_file(context, identity.key, SSL_FILETYPE_PEM) == 1 else {
+            throw .last("cannot use the private key in \(identity.key)")
+        }
+        guard SSL_CTX_check_private_key(context) == 1 else {
+            throw .last("the key in \(identity.key) does not match the certificate in \(identity.certificate)")
+        }
     }
 }

@@ -93,6 +93,12 @@ package final class BridgeCore {
         if let place = places[id] { sessions[place].finishLogin(credential) }
     }
 
+    /// Applies a changed users file, and disconnects the clients that it no longer admits.
+    package func adopt(_ users: Users) {
+        context.adopt(users)
+        for session in sessions { session.end(unlessAdmittedBy: users) }
+    }
+
     /// Does the work that the events and the time have made possible.
     package func advance() {
         if nextDeadline <= context.now.instant { tick() }

@@ -57,7 +57,7 @@ package struct BridgeCounts: Sendable {
 
 /// What all parts of a bridge share.
 final class BridgeContext {
-    let configuration: BridgeConfiguration
+    private(set) var configuration: BridgeConfiguration
     unowned let host: any BridgeHost
     var now: Now
     var counts = BridgeCounts()
@@ -69,6 +69,8 @@ final class BridgeContext {
     }
 
     var rules: BridgeRules { configuration.rules }
+
+    func adopt(_ users: Users) { configuration.users = users }
 
     /// False if there is no `start`.
     func hasElapsed(_ milliseconds: UInt64, since start: Instant?) -> Bool {

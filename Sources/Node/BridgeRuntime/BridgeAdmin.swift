@@ -1,12 +1,14 @@
 import AdminServer
 import Bridge
 import ClusterCore
+import Startup
 
 /// The admin port's view of a bridge.
 struct BridgeAdmin: BridgeAdministration {
     let name: String
     let oldAddress: String
     let port: BridgePort
+    let files: BridgeFiles
 
     var asNode: (any NodeAdministration)? { nil }
 
@@ -16,6 +18,8 @@ struct BridgeAdmin: BridgeAdministration {
         (report.clients, report.directClients) = (status.clients, status.directClients)
         (report.movesPerSecond, report.sourceHitShare) = (status.movesPerSecond, status.sourceHitShare)
         (report.itemsLeft, report.problems) = (status.itemsLeft, status.problems)
+        let warnings = files.current.warnings
+        if !warnings.isEmpty { report.warnings = warnings }
         return report
     }
 

@@ -1,3 +1,4 @@
+import Accounts
 import Bridge
 import ClusterCore
 import Logging
@@ -22,8 +23,12 @@ final class BridgeLoop {
     private var hasNewEvents = false
 
     /// - Parameter listeners: the listening sockets for clients.
-    init(_ core: BridgeCore, host: RuntimeHost, listeners: [(descriptor: Int32, tls: TLSContext?)]) throws(SystemError)
-    {
+    init(
+        _ core: BridgeCore,
+        host: RuntimeHost,
+        listeners: [(descriptor: Int32, isSecured: Bool)],
+        files: BridgeFiles
+    ) throws(SystemError) {
         self.core = core
         self.host = host
         loop = host.sockets.loop
@@ -32,10 +37,10 @@ final class BridgeLoop {
             core.handle(event, on: connection)
             hasNewEvents = true
         }
-        for (descriptor, tls) in listeners {
+        for (descriptor, isSecured) in listeners {
             let listener = Listener()
             let registration = try loop.add(descriptor, interest: .readable, handler: listener)
-            listener.accept = { self.accept(from: descriptor, registration, tls: tls) }
+            listener.accept = { self.accept(from: descriptor, registration, tls: isSecured ? files.certificates : nil) }
         }
         _ = try SignalWatcher(on: loop) { [loop] signal in
             if signal == .terminate || signal == .interrupt { loop.stop() }
@@ -64,6 +69,12 @@ final class BridgeLoop {
             } while hasNewEvents
             return core.nextDeadline
         }
+    }
+
+    /// Applies a changed users file.
+    func adopt(_ users: Users) {
+        host.adopt(users)
+        core.adopt(users)
     }
 
     private func accept(from listener: Int32, _ registration: Registration, tls context: TLSContext?) {

@@ -15,10 +15,11 @@ struct BridgePlan: Sendable {
     private static let loginFileBytesMax = 4096
 
     private(set) var configuration = BridgeConfiguration()
-    private(set) var listeners: [(address: Endpoint, tls: TLSContext?)] = []
+    private(set) var listeners: [(address: Endpoint, isSecured: Bool)] = []
     private(set) var destinations: [Side: Destination] = [:]
     private(set) var adminPlaces: [(place: AdminPlace, scope: AdminRouter.Scope)] = []
     let gate: AdminGate
+    let files: BridgeFiles
 
     init(_ flags: BridgeFlags) throws(CommandError) {
         try Self.require(
@@ -29,10 +30,13 @@ struct BridgePlan: Sendable {
             """
         )
         try Self.require(!flags.dataDir.isEmpty, "--data-dir: the path is empty")
-        gate = AdminGate(
-            try AccessFiles.read(flags.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) },
-            certificates: try Self.certificates(flags.adminTlsCertificate, flags.adminTlsKey, prefix: "--admin-tls")
-        )
+        var sources = AccessFiles.Sources()
+        (sources.users, sources.allowsOneTenantOnly, sources.tokens) = (flags.usersFile, true, flags.tokensFile)
+        sources.adminIdentity = try Self.identity(flags.adminTlsCertificate, flags.adminTlsKey, prefix: "--admin-tls")
+        sources.clientIdentity = try Self.identity(flags.tlsCertificate, flags.tlsKey, prefix: "--tls")
+        let access = try AccessFiles(sources)
+        (files, gate) = (BridgeFiles(access), AdminGate(access.tokens, certificates: access.adminCertificates))
+        configuration.users = access.users
         configuration.flushesAfterCrash = flags.flushAfterCrash
         try readClients(flags)
         try readDialect(flags)
@@ -59,21 +63,16 @@ struct BridgePlan: Sendable {
     }
 
     private mutating func readClients(_ flags: BridgeFlags) throws(CommandError) {
-        let tls = try Self.certificates(flags.tlsCertificate, flags.tlsKey, prefix: "--tls")
-        try Self.require((tls == nil) == (flags.listenTls == nil), "pass --listen-tls and --tls-certificate together")
-        for (flag, list, tls) in [("--listen", flags.listen, nil), ("--listen-tls", flags.listenTls, tls)] {
+        try Self.require(
+            (flags.tlsCertificate == nil) == (flags.listenTls == nil),
+            "pass --listen-tls and --tls-certificate together"
+        )
+        for (flag, list, isSecured) in [("--listen", flags.listen, false), ("--listen-tls", flags.listenTls, true)] {
             for text in list?.split(separator: ",") ?? [] {
-                listeners += try Self.resolve(Self.address(String(text), flag), flag).map { ($0, tls) }
+                listeners += try Self.resolve(Self.address(String(text), flag), flag).map { ($0, isSecured) }
             }
         }
         try Self.require(!listeners.isEmpty, "the bridge has no address for clients; pass --listen or --listen-tls")
-        configuration.users = try AccessFiles.read(flags.usersFile, "users file") { text throws(UsersError) in
-            try Users(text)
-        }
-        try Self.require(
-            Set(configuration.users?.credentials.map(\.user.tenant) ?? []).count <= 1,
-            "--users-file: all clients of a bridge share their keys; list the users of one tenant only"
-        )
         configuration.connectionsMax = flags.maxConnections
         try Self.require((1...500_000).contains(flags.maxConnections), "--max-connections must be from 1 to 500000")
         configuration.itemBytesMax = Units.bytes(flags.maxItemSize) ?? 0
@@ -133,13 +132,14 @@ struct BridgePlan: Sendable {
         configuration.logins[side] = .init(name: String(fields[0]), password: String(fields[1]))
     }
 
-    private static func certificates(
+    private static func identity(
         _ chain: String?,
         _ key: String?,
         prefix: String
-    ) throws(CommandError) -> TLSContext? {
+    ) throws(CommandError) -> TLSIdentity? {
         try require((chain == nil) == (key == nil), "pass \(prefix)-certificate and \(prefix)-key together")
-        return try AccessFiles.certificates(chain, key) { _ in }
+        guard let chain, let key else { return nil }
+        return TLSIdentity(certificate: chain, key: key)
     }
 
     private static func address(

@@ -27,7 +27,7 @@ package enum BridgeServer {
         logger[metadataKey: "bridge"] = "\(name)"
 
         let (prepared, adminListeners) = try prepare(plan, flags, logger)
-        let admin = BridgeAdmin(name: name, oldAddress: flags.old, port: prepared.host.port)
+        let admin = BridgeAdmin(name: name, oldAddress: flags.old, port: prepared.host.port, files: plan.files)
         logger.notice(
             "started",
             metadata: [
@@ -56,7 +56,9 @@ package enum BridgeServer {
             )
         }
         let watchdog = Task { try await notifyServiceManager(admin) }
+        let fileWatch = Task { [logger] in await plan.files.watch(gate: plan.gate, port: admin.port, logger: logger) }
         for await _ in stopped {}
+        fileWatch.cancel()
         watchdog.cancel()
         for server in servers { await server.stop(graceSeconds: 0) }
         logger.notice("stopped")
@@ -75,7 +77,7 @@ package enum BridgeServer {
         do {
             try WholeFile.makeDirectory(flags.dataDir, mode: 0o700)
             _ = try DirectoryLock.take(in: flags.dataDir, logger: logger)
-            let listeners = try plan.listeners.map { (try Socket.listen(on: $0.address), $0.tls) }
+            let listeners = try plan.listeners.map { (try Socket.listen(on: $0.address), $0.isSecured) }
             let adminListeners = try plan.adminPlaces.map { try AdminListener(binding: $0.place) }
             let host = try RuntimeHost(plan, directory: flags.dataDir, logger: logger)
             let saved = try host.loadState()
@@ -95,7 +97,7 @@ package enum BridgeServer {
                     metadata: ["clients": "\(configuration.connectionsMax)"]
                 )
             }
-            return (try BridgeLoop(core, host: host, listeners: listeners), adminListeners)
+            return (try BridgeLoop(core, host: host, listeners: listeners, files: plan.files), adminListeners)
         } catch let error as SystemError {
             throw CommandError(cannotStart: error)
         } catch let error as BridgeError {

@@ -35,6 +35,8 @@ final class RuntimeHost: BridgeHost {
         logins = plan.configuration.users.map { LoginDesk($0, secret: (0..<32).map { _ in .random(in: 0...255) }) }
     }
 
+    func adopt(_ users: Users) { logins?.adopt(users) }
+
     // MARK: - Connections
 
     func connect(_ connection: Connection, to side: Side) {

@@ -297,6 +297,7 @@ package final class Administration: NodeAdministration {
     }
 
     package func runDoctorCheck() async throws(AdministrationError) -> DoctorReport {
+        async let setups = parts(settings(), "/v1/settings", .cluster, isPatient: true)
         guard var doctorCheck = await node.runDoctorCheck(), let condition = await node.judgedSnapshot().condition
         else {
             throw .unavailable("the node has stopped")
@@ -330,6 +331,7 @@ package final class Administration: NodeAdministration {
         )
         var warnings = warnings(of: condition) + condition.diskSetupWarnings
         if let warning = survey?.warning { warnings.append(warning) }
+        warnings += SetupWarnings.merged(await setups)
         if !warnings.isEmpty { report.warnings = warnings }
         return report
     }
@@ -353,7 +355,7 @@ package final class Administration: NodeAdministration {
 
     private func memberNames() async -> [String] { await node.members().map(\.record.name) }
 
-    package func settings() async -> SettingsReport { running.report }
+    package func settings() async -> SettingsReport { running.report(keyRing: node.shared.keyIDs) }
 
     /// Takes samples of the node's statistics until it is cancelled.
     package func keepHistory() async { await recorder.run() }
@@ -503,7 +505,7 @@ package final class Administration: NodeAdministration {
             settingsHash: running.comparedHash,
             allowedBytes: allowedBytes,
             storeBytes: arena?.occupiedBytes ?? 0
-        )
+        ) + Metrics.text(unusableFiles: running.unusableFileCount)
     }
 
     package func liveness() async -> Bool { await node.isLively() }

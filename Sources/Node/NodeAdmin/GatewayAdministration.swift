@@ -32,7 +32,7 @@ package struct GatewayAdministration: ProcessAdministration {
         return try await restarts.start(request)
     }
 
-    package func settings() async -> SettingsReport { running.report }
+    package func settings() async -> SettingsReport { running.report() }
 
     package func tasks(_ reach: Reach) async -> TaskList { TaskList(tasks: restarts.all) }
 
@@ -42,7 +42,10 @@ package struct GatewayAdministration: ProcessAdministration {
         try await running.reload(adoptedBy: gateway.adopt)
     }
 
-    package func metrics() async -> String { Metrics.text(ofGateway: gateway.shared, status.condition) }
+    package func metrics() async -> String {
+        Metrics.text(ofGateway: gateway.shared, status.condition)
+            + Metrics.text(unusableFiles: running.unusableFileCount)
+    }
 
     package func liveness() async -> Bool { await gateway.shared.isLively() }
 

@@ -31,7 +31,10 @@ package final class GatewayStatus: GatewayObserver {
     var readiness: Readiness {
         let (condition, text, isStopping) = state.withLock { $0 }
         if isStopping { return Readiness(ready: false, reasons: ["stopping"]) }
-        return Readiness(ready: condition == .following, reasons: (condition == .following ? [] : [text]) + warnings)
+        return Readiness(
+            ready: condition == .following,
+            reasons: (condition == .following ? [] : [text]) + warnings + running.fileWarnings.map { "warning: " + $0 }
+        )
     }
 
     private var warnings: [String] {

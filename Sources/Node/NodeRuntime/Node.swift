@@ -113,7 +113,7 @@ package final class Node: Restartable {
         for _ in 0..<configuration.workers { loops.append(try EventLoop()) }
         let controlLoop = try EventLoop()
         let replicationLoop = try EventLoop()
-        let loginLoop = configuration.dataPlane.users == nil ? nil : try EventLoop()
+        let loginLoop = try EventLoop()
         let shards = ShardTable(
             unfilled: configuration.shards,
             store: configuration.store,
@@ -131,7 +131,7 @@ package final class Node: Restartable {
             workers: loops.map { WorkerPort(waker: $0.waker) },
             control: ControlPort(waker: controlLoop.waker),
             replication: ReplicationPort(waker: replicationLoop.waker),
-            logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
+            logins: Logins(configuration.dataPlane.users, waker: loginLoop.waker)
         )
         if let misses = inheritance.misses { shared.openMisses.inherit(misses) }
         let replicationParcel = Parcel(replicationLoop)

@@ -2,10 +2,10 @@ import CacheNode
 import Reactor
 
 extension SharedState {
-    /// Starts a worker on each loop, and the thread that checks passwords if there is a loop for it.
+    /// Starts a worker on each loop, and the thread that checks passwords.
     func startWorkers(
         _ loops: [EventLoop],
-        loginLoop: EventLoop?,
+        loginLoop: EventLoop,
         topology: Topology
     ) throws(SystemError) -> [ThreadHandle] {
         var threads: [ThreadHandle] = []
@@ -17,10 +17,8 @@ extension SharedState {
                 }
             )
         }
-        if let loginLoop {
-            let parcel = Parcel(loginLoop)
-            threads.append(try ThreadHandle(name: "henge-logins") { self.logins?.run(parcel.open(), self) })
-        }
+        let parcel = Parcel(loginLoop)
+        threads.append(try ThreadHandle(name: "henge-logins") { self.logins.run(parcel.open(), self) })
         return threads
     }
 

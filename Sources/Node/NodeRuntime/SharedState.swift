@@ -42,8 +42,7 @@ package final class SharedState: Sendable {
     let unassigned = Promise<[KeptConnection]>()
     package let startedAt: Instant
     private let encryption: Mutex<EncryptionState>
-    /// Nil where there is no users file.
-    let logins: Logins?
+    let logins: Logins
     private let access: Mutex<Access>
     /// A gateway's `latencies` and `falseMissCount` at its last report.
     private let reported = Mutex((latencies: Latencies(), falseMisses: 0 as UInt64, refusals: 0 as UInt64))
@@ -92,7 +91,7 @@ package final class SharedState: Sendable {
         workers: [WorkerPort],
         control: ControlPort,
         replication: ReplicationPort,
-        logins: Logins?
+        logins: Logins
     ) {
         self.logins = logins
         access = Mutex(Access(users: configuration.live.users, certificates: configuration.live.certificates))
@@ -210,6 +209,7 @@ package final class SharedState: Sendable {
     /// Uses these certificates for new connections. Open ones are not affected.
     private func adopt(_ certificates: TLSContext) {
         access.withLock {
+            if $0.certificates === certificates { return }
             $0.certificates = certificates
             $0.certificatesReadAt = SystemClock.monotonic()
         }
@@ -221,7 +221,7 @@ package final class SharedState: Sendable {
     /// Applies a new users file, and disconnects the clients that it no longer admits.
     private func adopt(_ users: Users) {
         access.withLock { $0.users = users }
-        logins?.adopt(users)
+        logins.adopt(users)
         for worker in workers { worker.post(.users(users)) }
     }
 
@@ -242,6 +242,9 @@ package final class SharedState: Sendable {
 
     /// The key that this node encrypts with; nil if the cluster has none.
     package var activeKey: ClusterKey? { encryption.withLock { $0.ring?.activeKey } }
+
+    /// The keys of this node's keyring; empty if the cluster has none.
+    package var keyIDs: [ClusterKeyID] { encryption.withLock { $0.ring?.ids ?? [] } }
 
     /// One side of a new encrypted connection; nil where the node has no key.
     func encryptor(_ role: LinkEncryptor.Role) -> LinkEncryptor? {

@@ -548,10 +548,13 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
     }
 
-    /// Disconnects the clients that the users file no longer admits, once they have their replies.
+    /// Disconnects the clients that the users file no longer admits, once they have their replies. A first file admits no
+    /// client that connected without one.
     private func adopt(_ users: Users) {
+        let isFirst = plane.pointee.users == nil
         plane.pointee.adopt(users)
-        for connection in connections where !plane.pointee.mayStay(connection.session) {
+        for connection in connections
+        where isFirst ? connection.followsUsersFile : !plane.pointee.mayStay(connection.session) {
             connection.mustLeave = true
             touch(connection)
         }
@@ -573,7 +576,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             case .logIn(var attempt):
                 attempt.address = plane.pointee.session(of: attempt.id).flatMap { ClientConnection.of($0) }
                     .flatMap { try? Socket.peerEndpoint(of: $0.descriptor).address }
-                switch shared.logins?.submit(attempt) ?? .refused {
+                switch shared.logins.submit(attempt) {
                 case .accepted(let credential): plane.pointee.finishLogin(attempt.id, credential)
                 case .refused:
                     shared.noteRefusedLogin(from: attempt.address)

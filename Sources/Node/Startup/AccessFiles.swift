@@ -1,49 +1,164 @@
 package import Accounts
+import ClusterCore
 import Encryption
 import Glibc
 package import HengeCommands
+import Reactor
 import Settings
 package import TLS
 
 /// The contents of the access control files: users, tokens, gateway keys and certificates.
 package struct AccessFiles: Sendable {
+    /// Where the files are; nil for those that the process does not have.
+    package struct Sources: Sendable {
+        package var users: String?
+        /// Set for a bridge, whose clients all share their keys.
+        package var allowsOneTenantOnly = false
+        package var tokens: String?
+        var gateways: String?
+        var gatewayKey: String?
+        package var clientIdentity: TLSIdentity?
+        package var adminIdentity: TLSIdentity?
+
+        package init() {}
+
+        init(_ settings: NodeSettings) {
+            (users, tokens, gateways) = (settings.usersFile, settings.tokensFile, settings.gatewaysFile)
+            gatewayKey = settings.isGateway ? settings.gatewayKeyFile : nil
+            if let certificate = settings.tlsCertificate, let key = settings.tlsKey {
+                clientIdentity = TLSIdentity(
+                    certificate: certificate,
+                    key: key,
+                    clientAuthority: settings.tlsClientAuthority,
+                    // With a users file, a client can log in by password instead.
+                    requiresCertificate: settings.usersFile == nil,
+                    minimum: settings.tlsMinimum == .v13 ? .v13 : .v12
+                )
+            }
+            if let certificate = settings.adminCertificate, let key = settings.adminKey {
+                adminIdentity = TLSIdentity(certificate: certificate, key: key)
+            }
+        }
+
+        fileprivate func paths(of part: Part) -> [String?] {
+            switch part {
+            case .users: [users]
+            case .tokens: [tokens]
+            case .gateways: [gateways]
+            case .gatewayKey: [gatewayKey]
+            case .certificate: [clientIdentity?.certificate, clientIdentity?.key]
+            case .clientAuthority: [clientIdentity?.clientAuthority]
+            case .adminCertificate: [adminIdentity?.certificate, adminIdentity?.key]
+            }
+        }
+    }
+
+    /// What is adopted by itself, so that a fault in one part delays no revocation in another.
+    fileprivate enum Part: CaseIterable {
+        case users, tokens, gateways, gatewayKey, certificate, clientAuthority, adminCertificate
+    }
+
+    /// A certificate gets a warning this long before it expires. The alert HengeCertificateExpires has the same limit.
+    private static let expiryWarningDays: Int64 = 14
+
     /// Nil where there is no users file.
-    let users: Users?
+    package private(set) var users: Users?
     /// Nil where there is no tokens file.
-    package let tokens: Tokens?
+    package private(set) var tokens: Tokens?
     /// Nil where there is no gateways file.
-    let gatewayKeys: GatewayKeys?
+    private(set) var gatewayKeys: GatewayKeys?
     /// A gateway's own key.
-    let gatewayKey: ClusterKey?
+    private(set) var gatewayKey: ClusterKey?
     /// Nil where nobody connects by TLS.
-    let certificates: TLSContext?
+    package private(set) var certificates: TLSContext?
     /// Nil where the admin port speaks no TLS.
-    package let adminCertificates: TLSContext?
-    /// The names of the settings whose files were read.
-    let names: [String]
+    package private(set) var adminCertificates: TLSContext?
+    private var sources: Sources
+    private var watched: [(part: Part, files: WatchedFiles)]
 
     /// Reads all files. An error names the problem and its location.
-    init(_ settings: NodeSettings) throws(CommandError) {
-        users = try Self.read(settings.usersFile, "users file") { text throws(UsersError) in try Users(text) }
-        tokens = try Self.read(settings.tokensFile, "tokens file") { text throws(UsersError) in try Tokens(text) }
-        if let path = settings.gatewaysFile { try Self.requirePrivate(path, "gateways file") }
-        gatewayKeys = try Self.read(settings.gatewaysFile, "gateways file") { text throws(UsersError) in
-            try GatewayKeys(text)
-        }
-        gatewayKey = settings.isGateway ? try Self.gatewayKey(settings.gatewayKeyFile) : nil
-        certificates = try Self.certificates(settings.tlsCertificate, settings.tlsKey) { identity in
-            identity.clientAuthority = settings.tlsClientAuthority
-            // With a users file, a client can log in by password instead.
-            identity.requiresCertificate = settings.usersFile == nil
-            identity.minimum = settings.tlsMinimum == .v13 ? .v13 : .v12
-        }
-        adminCertificates = try Self.certificates(settings.adminCertificate, settings.adminKey) { _ in }
-        names = [
+    package init(_ sources: Sources) throws(CommandError) {
+        self.sources = sources
+        watched = Part.allCases.map { ($0, WatchedFiles(sources.paths(of: $0))) }
+        // The first certificate comes with the authorities.
+        for part in Part.allCases where part != .clientAuthority { self = try reading(part) }
+    }
+
+    init(_ settings: NodeSettings) throws(CommandError) { try self.init(Sources(settings)) }
+
+    /// The names of the settings whose files were read.
+    var names: [String] {
+        [
             users.map { _ in "client.users-file" }, tokens.map { _ in "admin.tokens-file" },
             certificates.map { _ in "client.tls-certificate" },
             adminCertificates.map { _ in "admin.tls-certificate" },
             gatewayKeys.map { _ in "cluster.gateways-file" }, gatewayKey.map { _ in "cluster.gateway-key-file" },
         ].compactMap { $0 }
+    }
+
+    /// How many changed files cannot be used.
+    package var unusableCount: Int { watched.count { $0.files.problem != nil } }
+
+    /// A sentence for each changed file that cannot be used, and for each certificate that expires soon.
+    package var warnings: [String] {
+        var warnings = watched.compactMap(\.files.problem).map {
+            "\($0); the previous content stays in use until you correct the file"
+        }
+        let now = Int64(SystemClock.read().unixMilliseconds / 1000)
+        for (identity, context) in [(sources.clientIdentity, certificates), (sources.adminIdentity, adminCertificates)]
+        {
+            guard let identity, let end = context?.expiresAt, end - now < Self.expiryWarningDays * 86_400 else {
+                continue
+            }
+            let days = (end - now) / 86_400
+            let state = end < now ? "has expired" : "expires within " + (days == 0 ? "a day" : "\(days + 1) days")
+            warnings.append("the certificate from \(identity.certificate) \(state): renew it")
+        }
+        // Both ports may have one certificate.
+        return warnings.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+    }
+
+    /// Takes the content of the files that have changed and can be used. Returns their paths.
+    package mutating func adoptChanges() -> [String] {
+        var adopted: [String] = []
+        for index in watched.indices {
+            var (part, files) = watched[index]
+            if let newer = files.poll({ () throws(CommandError) in try reading(part) }) {
+                self = newer
+                adopted += sources.paths(of: part).prefix(1).compactMap { $0 }
+            }
+            watched[index].files = files
+        }
+        return adopted
+    }
+
+    /// A copy in which one part is as its files are now.
+    private func reading(_ part: Part) throws(CommandError) -> AccessFiles {
+        var next = self
+        switch part {
+        case .users:
+            next.users = try Self.read(sources.users, "users file") { text throws(UsersError) in try Users(text) }
+            if sources.allowsOneTenantOnly, Set(next.users?.credentials.map(\.user.tenant) ?? []).count > 1 {
+                throw CommandError(
+                    .usage,
+                    "--users-file: all clients of a bridge share their keys; list the users of one tenant only"
+                )
+            }
+        case .tokens:
+            next.tokens = try Self.read(sources.tokens, "tokens file") { text throws(UsersError) in try Tokens(text) }
+        case .gateways:
+            if let path = sources.gateways { try Self.requirePrivate(path, "gateways file") }
+            next.gatewayKeys = try Self.read(sources.gateways, "gateways file") { text throws(UsersError) in
+                try GatewayKeys(text)
+            }
+        case .gatewayKey: next.gatewayKey = try Self.gatewayKey(sources.gatewayKey)
+        case .certificate:
+            next.certificates = try Self.context(sources.clientIdentity, certificates.map { .authorities(of: $0) })
+        case .clientAuthority:
+            next.certificates = try Self.context(sources.clientIdentity, certificates.map { .certificate(of: $0) })
+        case .adminCertificate: next.adminCertificates = try Self.context(sources.adminIdentity, nil)
+        }
+        return next
     }
 
     /// Throws if every user of the host can open a file that holds keys.
@@ -62,22 +177,17 @@ package struct AccessFiles: Sendable {
         throw CommandError(.usage, "\(path) does not contain a gateway key: create one with 'henge gateway-key add'")
     }
 
-    package static func certificates(
-        _ certificate: String?,
-        _ key: String?,
-        _ complete: (inout TLSIdentity) -> Void
-    ) throws(CommandError) -> TLSContext? {
-        guard let certificate, let key else { return nil }
-        var identity = TLSIdentity(certificate: certificate, key: key)
-        complete(&identity)
+    private static func context(_ identity: TLSIdentity?, _ kept: TLSContext.Kept?) throws(CommandError) -> TLSContext?
+    {
+        guard let identity else { return nil }
         do throws(TLSError) {
-            return try TLSContext(identity)
+            return try TLSContext(identity, keeping: kept)
         } catch {
             throw CommandError(.usage, "\(error)")
         }
     }
 
-    package static func read<Content>(
+    private static func read<Content>(
         _ path: String?,
         _ kind: String,
         _ parse: (String) throws(UsersError) -> Content

@@ -13,16 +13,7 @@ enum ClusterSecurity {
         _ settings: NodeSettings,
         _ logger: Logger
     ) throws(CommandError) -> KeyRing? {
-        var configured: ClusterKey?
-        if let file = settings.clusterKeyFile {
-            try AccessFiles.requirePrivate(file, "cluster key file")
-            do {
-                let text = try CommandContext.readFile(file, bytesMax: ClusterKeyText.fileBytesMax)
-                configured = try ClusterKeyText.read(file, text)
-            } catch {
-                throw CommandError(.usage, "cannot read the cluster key: \(error)")
-            }
-        }
+        let configured = try settings.clusterKeyFile.map(key(in:))
         let keyRing = directory.keyRingToUse(configured: configured)
         if let stored = directory.keyRing, keyRing != stored {
             logger.notice(
@@ -39,6 +30,18 @@ enum ClusterSecurity {
             )
         }
         return keyRing
+    }
+
+    static func key(in file: String) throws(CommandError) -> ClusterKey {
+        try AccessFiles.requirePrivate(file, "cluster key file")
+        do {
+            return try ClusterKeyText.read(
+                file,
+                try CommandContext.readFile(file, bytesMax: ClusterKeyText.fileBytesMax)
+            )
+        } catch {
+            throw CommandError(.usage, "cannot read the cluster key: \(error)")
+        }
     }
 
     /// Without a key, restricts the cluster port to loopback unless `--insecure` is set.

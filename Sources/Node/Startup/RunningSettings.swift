@@ -4,7 +4,7 @@ import CacheStore
 import ClusterControl
 import ClusterCore
 import Dispatch
-import Encryption
+package import Encryption
 package import HengeCommands
 package import Logging
 package import NodeRuntime
@@ -14,7 +14,9 @@ import Synchronization
 package import SystemdSupport
 import TLS
 
-/// A running node's settings. A reload is atomic: if anything is invalid, nothing changes.
+/// The settings and access files of a running node or gateway.
+///
+/// A reload is atomic: if anything is invalid, nothing changes. Between reloads, each changed file is adopted by itself.
 package final class RunningSettings: Sendable {
     private struct State {
         var resolved: ResolvedSettings
@@ -22,6 +24,15 @@ package final class RunningSettings: Sendable {
         var settings: NodeSettings
         /// See `ChangeableSettings`.
         var commonSettings: String
+        var access: AccessFiles
+        var settingsFiles: SettingsWatch
+        var keyFile: KeyFileWatch
+
+        /// Returns the keys whose values have changed, and those that wait for a restart.
+        mutating func takeLive(from newer: ResolvedSettings) -> (taken: [String], waiting: [String]) {
+            settings.takeLive(from: newer.settings)
+            return resolved.takeLive(from: newer)
+        }
     }
 
     /// The result of a reload.
@@ -30,37 +41,68 @@ package final class RunningSettings: Sendable {
         var report: ReloadReport
     }
 
+    /// Only the queue of `poller` changes it.
     private let state: Mutex<State>
+    private let clientPlaces: [ClientPlace]
     private let gate: AdminGate
     private let writer: LogWriter
     private let notifier: ServiceNotifier
     private let logger: Logger
-    /// Disks may be slow.
-    private let disk = DispatchQueue(label: "henge.settings")
+    private let poller: FilePoller
 
     package init(
         _ resolved: ResolvedSettings,
-        as settings: NodeSettings,
-        commonSettings: String,
+        plan: StartPlan,
         gate: AdminGate,
         writer: LogWriter,
         notifier: ServiceNotifier,
         logger: Logger
     ) {
-        state = Mutex(State(resolved: resolved, settings: settings, commonSettings: commonSettings))
+        state = Mutex(
+            State(
+                resolved: resolved,
+                settings: plan.settings,
+                commonSettings: plan.configuration.live.control.commonSettings,
+                access: plan.access,
+                settingsFiles: SettingsWatch(startingWith: resolved),
+                keyFile: KeyFileWatch(plan.settings.clusterKeyFile)
+            )
+        )
+        clientPlaces = plan.configuration.clientPlaces
+        poller = FilePoller(logger: logger)
         self.gate = gate
         self.writer = writer
         self.notifier = notifier
         self.logger = logger
     }
 
-    /// Each setting with its value and its origin, as they are now.
-    package var report: SettingsReport {
-        let (name, values) = state.withLock { ($0.settings.name, $0.resolved.values(in: $0.settings)) }
-        return SettingsReport(
-            node: name,
-            settings: values.map { .init(key: $0.key, value: $0.value, origin: $0.origin) }
+    /// Each setting with its value and its origin, as they are now, and all warnings.
+    ///
+    /// - Parameter keyRing: the node's present cluster keys.
+    package func report(keyRing: [ClusterKeyID] = []) -> SettingsReport {
+        let present = state.withLock { $0 }
+        var report = SettingsReport(
+            node: present.settings.name,
+            settings: present.resolved.values(in: present.settings).map {
+                .init(key: $0.key, value: $0.value, origin: $0.origin)
+            }
         )
+        let open = OpenPorts.warnings(
+            clientPlaces,
+            users: present.access.users,
+            verifiesClients: present.settings.tlsClientAuthority != nil
+        )
+        let warnings = fileWarnings + present.keyFile.warnings(keyRing: keyRing) + open
+        if !warnings.isEmpty { report.warnings = warnings }
+        return report
+    }
+
+    /// Unusable files, certificates that expire soon, and settings that are not in effect yet.
+    package var fileWarnings: [String] { state.withLock { $0.access.warnings + $0.settingsFiles.warnings } }
+
+    /// How many changed files cannot be used.
+    package var unusableFileCount: Int {
+        state.withLock { $0.access.unusableCount + [$0.settingsFiles.isUnusable, $0.keyFile.isUnusable].count { $0 } }
     }
 
     package var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
@@ -73,7 +115,7 @@ package final class RunningSettings: Sendable {
 
     /// Reloads the settings file and the files that it names, and reports that to the log and the service manager.
     package func reload(_ done: @escaping @Sendable (Result<Change, CommandError>) -> Void) {
-        disk.async { [self] in
+        poller.queue.async { [self] in
             notifier.reloading()
             let result = Result { () throws(CommandError) in try readAgain() }
             done(result)
@@ -86,41 +128,77 @@ package final class RunningSettings: Sendable {
     }
 
     /// The same for the admin port.
-    package func reload(adoptedBy adopt: (LiveSettings) -> Void) async throws(AdministrationError) -> ReloadReport {
-        switch await withCheckedContinuation({ continuation in reload { continuation.resume(returning: $0) } }) {
-        case .success(let change):
-            adopt(change.live)
-            return change.report
+    package func reload(
+        adoptedBy adopt: @escaping @Sendable (LiveSettings) -> Void
+    ) async throws(AdministrationError) -> ReloadReport {
+        let result = await withCheckedContinuation { continuation in
+            reload { result in
+                if case .success(let change) = result { adopt(change.live) }
+                continuation.resume(returning: result)
+            }
+        }
+        switch result {
+        case .success(let change): return change.report
         case .failure(let error):
             throw .refused(check: "settings", detail: "reload failed, settings unchanged: \(error)")
         }
     }
 
+    /// Adopts changed files until it is cancelled.
+    package func watchFiles(adoptedBy adopt: @escaping @Sendable (LiveSettings) -> Void) async {
+        await poller.run { [self] in
+            var next = state.withLock { $0 }
+            var adopted = next.access.adoptChanges()
+            next.keyFile.poll()
+            if let newer = next.settingsFiles.poll(next.resolved) {
+                if newer.isAppliedOnChange, !next.takeLive(from: newer).taken.isEmpty {
+                    adopted += [newer.flags.file].compactMap { $0 }
+                    warnOfPrefixes(in: next.settings)
+                }
+                next.settingsFiles.compare(next.resolved, with: newer)
+            }
+            if adopted.isEmpty { state.withLock { $0 = next } } else { adopt(commit(next)) }
+            poller.noteAdoption(of: adopted)
+            return fileWarnings + next.keyFile.warnings(keyRing: [])
+        }
+    }
+
     private func readAgain() throws(CommandError) -> Change {
         var next = state.withLock { $0 }
-        let newer: ResolvedSettings
-        do {
-            newer = try next.resolved.readAgain { try CommandContext.readFile($0, bytesMax: SettingsFile.bytesMax) }
-        } catch {
-            throw CommandError(.usage, "\(error)")
-        }
-        let (taken, waiting) = next.resolved.takeLive(from: newer)
-        next.settings.takeLive(from: newer.settings)
-        let access = try AccessFiles(next.settings)
+        next.settingsFiles = SettingsWatch(next.resolved)
+        let newer = try SettingsWatch.readAgain(next.resolved)
+        let first = next.resolved.takeFirstUsersFile(from: newer)
+        if !first.isEmpty { next.settings.usersFile = newer.settings.usersFile }
+        let (taken, waiting) = next.takeLive(from: newer)
+        next.access = try AccessFiles(next.settings)
         // Nothing can fail from here on.
-        gate.adopt(access.tokens, certificates: access.adminCertificates)
-        writer.level = next.settings.logLevel.level
-        for warning in PrefixAdvice.warnings(for: next.settings.cacheAside) { logger.warning("\(warning)") }
-        let live = Self.live(next.settings, next.resolved, access)
-        next.commonSettings = live.control.commonSettings
-        state.withLock { $0 = next }
+        next.settingsFiles.compare(next.resolved, with: newer)
+        next.keyFile = KeyFileWatch(next.settings.clusterKeyFile)
+        let live = commit(next)
+        warnOfPrefixes(in: next.settings)
         let report = ReloadReport(
             node: next.settings.name,
-            applied: taken,
-            read: access.names,
+            applied: first + taken,
+            read: next.access.names,
             restart: waiting
         )
         return Change(live: live, report: report)
+    }
+
+    /// Puts a state into effect, except in the threads that get the result.
+    private func commit(_ next: State) -> LiveSettings {
+        gate.adopt(next.access.tokens, certificates: next.access.adminCertificates)
+        writer.level = next.settings.logLevel.level
+        let live = Self.live(next.settings, next.resolved, next.access)
+        state.withLock {
+            $0 = next
+            $0.commonSettings = live.control.commonSettings
+        }
+        return live
+    }
+
+    private func warnOfPrefixes(in settings: NodeSettings) {
+        for warning in PrefixAdvice.warnings(for: settings.cacheAside) { logger.warning("\(warning)") }
     }
 
     /// The reloadable settings for the node's threads.

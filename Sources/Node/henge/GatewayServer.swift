@@ -41,8 +41,7 @@ enum GatewayServer {
         )
         let running = RunningSettings(
             resolved,
-            as: settings,
-            commonSettings: live.control.commonSettings,
+            plan: plan,
             gate: gate,
             writer: writer,
             notifier: notifier,
@@ -110,8 +109,10 @@ enum GatewayServer {
         let watchdog = Task { await status.report(on: gateway) }
         let problems = Task { await status.watchProblems(of: gateway) }
         defer { problems.cancel() }
+        let fileWatch = Task { await running.watchFiles(adoptedBy: gateway.adopt) }
 
         let end = await gateway.ended()
+        fileWatch.cancel()
         if case .restarting(let nodes) = end {
             throw restart.finish(gateway, tasks: restarts.encoded, flushLog: writer.flushBriefly) {
                 $0.knownNodes = nodes

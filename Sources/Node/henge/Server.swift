@@ -93,8 +93,7 @@ enum Server {
         )
         let running = RunningSettings(
             resolved,
-            as: settings,
-            commonSettings: configuration.live.control.commonSettings,
+            plan: plan,
             gate: gate,
             writer: writer,
             notifier: notifier,
@@ -178,6 +177,8 @@ enum Server {
         defer { prefixes.cancel() }
         let problems = Task { [logger] in await administration.watchProblems(logger: logger) }
         defer { problems.cancel() }
+        let fileWatch = Task { await running.watchFiles(adoptedBy: node.adopt) }
+        defer { fileWatch.cancel() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
         if let interim = image.interim {
             Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, node, flags: flags) }
@@ -196,6 +197,7 @@ enum Server {
         service.started()
         let status = Task { await service.report(on: node) }
         let end = await node.ended()
+        fileWatch.cancel()
         if case .stopped = end { saveSignal?.protectSaving() }
         if case .restarting(let routes) = end {
             throw restart.finish(node, tasks: own.encoded, flushLog: writer.flushBriefly) { $0.routes = routes }

@@ -42,6 +42,8 @@ package struct SettingsReport: Codable, Hashable, Sendable {
     /// The name of the node that answers.
     package var node: String
     package var settings: [Entry]
+    /// What needs attention in the settings and the files that they name, a sentence each; nil if nothing does.
+    package var warnings: [String]?
 
     package init(node: String, settings: [Entry]) {
         self.node = node

@@ -9,8 +9,8 @@ struct GatewayKeyCommand: ParsableCommand {
         commandName: "gateway-key",
         abstract: "Manage the keys with which gateways connect to the nodes.",
         discussion: """
-            Edits a gateways file locally, without contacting a node. Give all nodes the same file with --gateways-file, \
-            and run 'henge reload' on each node after a change. The file contains the keys, so keep it secret.
+            Edits a gateways file locally, without contacting a node. Give all nodes the same file with --gateways-file. \
+            A node adopts a changed file within seconds. The file contains the keys, so keep it secret.
             """,
         subcommands: [List.self, Add.self, Remove.self]
     )
@@ -87,7 +87,7 @@ struct GatewayKeyCommand: ParsableCommand {
                 return changed
             }
             context.output(ClusterKeyText.text(of: secret) + "\n")
-            context.complain("henge: added key \(secret) of \(name) to \(path); run 'henge reload' on each node\n")
+            context.complain("henge: added key \(secret) of \(name) to \(path); copy the file to each node\n")
             return .done
         }
     }
@@ -113,7 +113,7 @@ struct GatewayKeyCommand: ParsableCommand {
                     separator: "\n"
                 )
             }
-            context.output("removed \(key) from \(path); run 'henge reload' on each node\n")
+            context.output("removed \(key) from \(path); copy the file to each node\n")
             return .done
         }
     }

@@ -7,8 +7,8 @@ struct TokenCommand: ParsableCommand {
         commandName: "token",
         abstract: "Manage admin API tokens and their roles.",
         discussion: """
-            Edits a tokens file locally, without contacting a node. Give all nodes the same file with --tokens-file, \
-            and run 'henge reload' on each node after a change. Commands authenticate with the token in HENGE_TOKEN. \
+            Edits a tokens file locally, without contacting a node. Give all nodes the same file with --tokens-file. \
+            A node adopts a changed file within seconds. Commands authenticate with the token in HENGE_TOKEN. \
             The node's admin socket requires no token.
             """,
         subcommands: [List.self, Add.self, Remove.self]
@@ -74,7 +74,7 @@ struct TokenCommand: ParsableCommand {
                 return changed
             }
             context.output(token + "\n")
-            context.complain("henge: added \(name) to \(path); run 'henge reload' on each node\n")
+            context.complain("henge: added \(name) to \(path); copy the file to each node\n")
             return .done
         }
     }
@@ -94,7 +94,7 @@ struct TokenCommand: ParsableCommand {
                 let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
                 return lines.filter { AccessLine.fields($0).first != name[...] }.joined(separator: "\n")
             }
-            context.output("removed \(name) from \(path); run 'henge reload' on each node\n")
+            context.output("removed \(name) from \(path); copy the file to each node\n")
             return .done
         }
     }

@@ -7,8 +7,8 @@ struct UserCommand: ParsableCommand {
         commandName: "user",
         abstract: "Manage client users and passwords.",
         discussion: """
-            Edits a users file locally, without contacting a node. Give all nodes the same file with --users-file, and \
-            run 'henge reload' on each node after a change. The reload disconnects clients whose entry was removed. \
+            Edits a users file locally, without contacting a node. Give all nodes the same file with --users-file. A \
+            node adopts a changed file within seconds, and disconnects clients whose entry was removed. \
             Unauthenticated clients act as the user 'default', if the file defines it.
             """,
         subcommands: [List.self, Add.self, Remove.self]
@@ -107,7 +107,7 @@ struct UserCommand: ParsableCommand {
                 _ = try UserCommand.users(changed, path)
                 return changed
             }
-            context.output("added \(name) to \(path); run 'henge reload' on each node\n")
+            context.output("added \(name) to \(path); copy the file to each node\n")
             return .done
         }
 
@@ -159,7 +159,7 @@ struct UserCommand: ParsableCommand {
                 if older { what = "\(UserCommand.count(places.count)) of \(name)" }
                 return lines.joined(separator: "\n")
             }
-            context.output("removed \(what) from \(path); run 'henge reload' on each node\n")
+            context.output("removed \(what) from \(path); copy the file to each node\n")
             return .done
         }
     }

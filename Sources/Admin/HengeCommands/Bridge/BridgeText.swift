@@ -14,7 +14,7 @@ enum BridgeText {
         }
         var lines = table.lines(columns: columns) + [Line("")]
         for report in reports {
-            for problem in report.problems {
+            for problem in report.problems + (report.warnings ?? []) {
                 lines += Line.sentence("\(report.name): \(problem)", label: "warning: ", .yellow, columns: columns)
             }
         }

@@ -156,8 +156,9 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/settings/compare", Change())
     }
 
-    func reload() async throws(CommandError) -> ReloadReport {
-        try await ask("POST", "/v1/reload", Change())
+    /// - Parameter member: nil for this client's node. A node of an older release ignores it, and reloads itself.
+    func reload(member: String? = nil) async throws(CommandError) -> ReloadReport {
+        try await ask("POST", "/v1/reload", Change(node: member))
     }
 
     func keyRing() async throws(CommandError) -> KeyRingReport {

@@ -1,3 +1,5 @@
+import Settings
+
 /// The prose that the man pages and the Markdown pages share. Text in 'single quotes' becomes code in Markdown.
 enum ManualText {
     /// A name and its explanation.
@@ -78,8 +80,9 @@ enum ManualText {
         file. 'henge config print' shows the effective value of each setting and its source.
 
         'henge reload' makes a running node read its configuration file again. A reloadable setting takes effect \
-        immediately, and any other change needs a restart. For a setting that names a reloadable file, the node reads \
-        the contents of the file again, but a new path needs a restart.
+        immediately, and any other change needs a restart. A file with the line '\(SettingsFile.applyOnChangeLine)' \
+        needs no reload. For a setting that names a reloadable file, the node adopts the file's contents when they \
+        change. A new path needs a restart, but a first users file only 'henge reload'.
 
         A cluster-wide setting must have the same value on all nodes. If it names a file, the contents must match.
 

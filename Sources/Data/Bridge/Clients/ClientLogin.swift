@@ -6,18 +6,27 @@ import MemcacheProtocol
 enum ClientLogin {
     case needed(since: Instant)
     /// The user `default`, whose first line may be a login.
-    case offered(Rights)
+    case offered(Credential)
     case checking(ReplyStyle)
-    case done(Rights)
+    /// The credential is nil without a users file.
+    case done(Credential?)
 
     init(_ users: Users?, now: Instant) {
-        self = users == nil ? .done(.all) : users?.fallback.map { .offered($0.user.rights) } ?? .needed(since: now)
+        self = users == nil ? .done(nil) : users?.fallback.map { .offered($0) } ?? .needed(since: now)
     }
 
     var rights: Rights {
         switch self {
-        case .offered(let rights), .done(let rights): rights
+        case .offered(let credential), .done(let credential?): credential.user.rights
+        case .done(nil): .all
         case .needed, .checking: []
+        }
+    }
+
+    func isRevoked(by users: Users) -> Bool {
+        switch self {
+        case .offered(let credential), .done(let credential?): !users.admits(credential)
+        case .done(nil), .needed, .checking: false
         }
     }
 

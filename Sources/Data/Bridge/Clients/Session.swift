@@ -277,8 +277,8 @@ final class Session {
             return .consumed(count)
         }
         switch (login, line) {
-        case (.offered(let rights), _):
-            login = .done(rights)
+        case (.offered(let credential), _):
+            login = .done(credential)
             return nil
         case (_, .version(let count)):
             reply { ResponseWriter.status(.version, to: &$0) }
@@ -310,13 +310,21 @@ final class Session {
     func finishLogin(_ credential: Credential?) {
         guard case .checking(let style) = login else { return }
         wake()
-        guard let credential else { return refuseLogin(style) }
-        login = .done(credential.user.rights)
+        // The users file may have changed during the check.
+        guard let credential, context.configuration.users?.admits(credential) == true else { return refuseLogin(style) }
+        login = .done(credential)
         if style.language == .binary {
             reply { BinaryResponse.text(style, "Authenticated", to: &$0) }
         } else {
             reply { ResponseWriter.status(.stored, to: &$0) }
         }
+    }
+
+    /// A client whose login is revoked still gets the replies to the requests that were forwarded.
+    func end(unlessAdmittedBy users: Users) {
+        guard state == .serving, login.isRevoked(by: users) else { return }
+        state = .ending
+        wake()
     }
 
     private func refuseLogin(_ style: ReplyStyle) {

@@ -56,10 +56,13 @@ final class ClientConnection: EventHandler {
     private(set) var loginTimerStart: Instant
     /// The users file does not admit the client any more: it is closed between requests.
     var mustLeave = false
+    /// Whether the users file decides about this client.
+    let followsUsersFile: Bool
 
     init(_ client: ArrivingClient, itemBytesMax: Int, worker: Worker) {
         descriptor = client.descriptor
         self.worker = .passUnretained(worker)
+        followsUsersFile = if case .administrator = client.origin { false } else { true }
         switch client.origin {
         case .kept(let kept): (session, isKeepable) = (worker.restoreSession(kept.session), true)
         case .open, .local: (session, isKeepable) = (ClientSession(token: 0, itemBytesMax: itemBytesMax), true)

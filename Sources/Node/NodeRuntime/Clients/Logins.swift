@@ -9,21 +9,26 @@ final class Logins: Sendable {
     /// The thread's `nice` value, which gives the serving threads priority.
     private static let niceness: Int32 = 10
 
-    private let desk: Mutex<LoginDesk>
+    /// Nil until there is a users file.
+    private let desk: Mutex<LoginDesk?>
     private let waker: Waker
 
-    init(_ users: Users, waker: Waker) {
-        var random = SystemRandomNumberGenerator()
-        let secret = (0..<32).map { _ in UInt8.random(in: 0...255, using: &random) }
-        desk = Mutex(LoginDesk(users, secret: secret))
+    init(_ users: Users?, waker: Waker) {
+        desk = Mutex(users.map(Self.makeDesk))
         self.waker = waker
     }
 
-    func adopt(_ users: Users) { desk.withLock { $0.adopt(users) } }
+    private static func makeDesk(_ users: Users) -> LoginDesk {
+        LoginDesk(users, secret: (0..<32).map { _ in UInt8.random(in: 0...255) })
+    }
+
+    func adopt(_ users: Users) {
+        desk.withLock { if $0 == nil { $0 = Self.makeDesk(users) } else { $0?.adopt(users) } }
+    }
 
     /// Decides at once if no password comparison is needed. Otherwise the attempt's worker gets the result later.
     func submit(_ attempt: LoginAttempt) -> LoginDesk.LoginDecision {
-        let decision = desk.withLock { $0.submit(attempt, now: SystemClock.monotonic()) }
+        let decision = desk.withLock { $0?.submit(attempt, now: SystemClock.monotonic()) ?? .refused }
         if decision == .waits { waker.wake() }
         return decision
     }
@@ -32,9 +37,9 @@ final class Logins: Sendable {
     func run(_ loop: EventLoop, _ shared: SharedState) {
         setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, Self.niceness)
         loop.run { _ in
-            guard let comparison = desk.withLock({ $0.next() }) else { return .distantFuture }
+            guard let comparison = desk.withLock({ $0?.next() }) else { return .distantFuture }
             let credential = comparison.run()
-            let endings = desk.withLock { $0.finish(comparison, credential, now: SystemClock.monotonic()) }
+            let endings = desk.withLock { $0?.finish(comparison, credential, now: SystemClock.monotonic()) ?? [] }
             for ending in endings {
                 if ending.credential == nil { shared.noteRefusedLogin(from: ending.attempt.address) }
                 let worker = Int(ending.attempt.id >> 48)

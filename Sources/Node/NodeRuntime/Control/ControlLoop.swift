@@ -80,7 +80,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     func run() -> NodeEnd {
         loop.run { _ in self.turn() }
         stopAccepting()
-        shared.logins?.stop()
+        shared.logins.stop()
         linkTable.closeAll()
         gossip.closeStreams()
         return end

@@ -48,7 +48,7 @@ package final class Gateway: Restartable {
         var loops: [EventLoop] = []
         for _ in 0..<configuration.workers { loops.append(try EventLoop()) }
         let controlLoop = try EventLoop()
-        let loginLoop = configuration.dataPlane.users == nil ? nil : try EventLoop()
+        let loginLoop = try EventLoop()
         let shared = SharedState(
             configuration: configuration,
             shards: nil,
@@ -56,7 +56,7 @@ package final class Gateway: Restartable {
             workers: loops.map { WorkerPort(waker: $0.waker) },
             control: ControlPort(waker: controlLoop.waker),
             replication: ReplicationPort(waker: controlLoop.waker),
-            logins: loginLoop.flatMap { loop in configuration.dataPlane.users.map { Logins($0, waker: loop.waker) } }
+            logins: Logins(configuration.dataPlane.users, waker: loginLoop.waker)
         )
         let own = configuration.own
         // Libraries with auto-discovery must keep using the gateway.

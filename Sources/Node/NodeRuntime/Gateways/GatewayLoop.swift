@@ -51,7 +51,7 @@ final class GatewayLoop {
     func run() -> Gateway.End {
         loop.run { _ in self.turn() }
         call?.close()
-        shared.logins?.stop()
+        shared.logins.stop()
         return end
     }
 

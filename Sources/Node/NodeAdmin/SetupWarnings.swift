@@ -1,0 +1,25 @@
+import AdminServer
+
+/// The warnings of `henge doctor` about the files and settings of all members.
+enum SetupWarnings {
+    /// The most members that one warning names.
+    private static let namesMax = 5
+
+    /// One sentence for each distinct warning, with the members that have it.
+    static func merged(_ reports: [SettingsReport]) -> [String] {
+        var groups: [(text: String, names: [String])] = []
+        for report in reports.sorted(by: { $0.node < $1.node }) {
+            for text in report.warnings ?? [] {
+                if let index = groups.firstIndex(where: { $0.text == text }) {
+                    groups[index].names.append(report.node)
+                } else {
+                    groups.append((text, [report.node]))
+                }
+            }
+        }
+        return groups.map { text, names in
+            let rest = names.count > namesMax ? " and \(names.count - namesMax) more" : ""
+            return "\(names.prefix(namesMax).joined(separator: ", "))\(rest): \(text)"
+        }
+    }
+}
