@@ -214,7 +214,14 @@ class ChartTest(ClusterTest):
         run(rf"helm upgrade henge {CHART} --reuse-values --set settings.client\.max-connections=77")
         self.assertEqual(run("kubectl get secret henge-key -o jsonpath={.data}"), key)
         pod.update_volumes()
-        self.assertIn("client.max-connections", self.kubelet.exec("henge-0", "henge reload"))
+        nodes.poll(
+            "the pod has the new value",
+            time.monotonic() + 60,
+            lambda: "max-connections = 77" in self.kubelet.exec("henge-0", "henge config print -n unix:/data/admin.sock"),
+            1,
+        )
+        self.assertIs(self.kubelet.pods["henge-0"], pod)
+        self.assertEqual(run("kubectl get statefulset henge -o jsonpath={.metadata.generation}"), "1")
         run(f"helm upgrade henge {CHART} --reuse-values --set zones=zone --dry-run=server")
         run("kubectl apply --dry-run=server -f ops/kubernetes/henge.yaml")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -64,6 +65,17 @@ def pod_of(objects: dict[str, dict]) -> dict:
 
 def container_of(objects: dict[str, dict]) -> dict:
     return pod_of(objects)["spec"]["containers"][0]
+
+
+def reloadable_settings() -> list[str]:
+    """The keys that the generated reference marks so."""
+    sections = (TOP / "docs/configuration.md").read_text().split("\n### `")[1:]
+    return [text.partition("`")[0] for text in sections if re.search(r"\| yes \| (yes|no) \|$", text, re.M)]
+
+
+class ChartSettingsTest(unittest.TestCase):
+    def test_the_chart_lists_the_reloadable_settings_of_the_program(self) -> None:
+        self.assertCountEqual((CHART / "files/reloadable.txt").read_text().split(), reloadable_settings())
 
 
 class Helm4ValuesTest(unittest.TestCase):
@@ -138,9 +150,26 @@ class Helm4ValuesTest(unittest.TestCase):
                     self.assertEqual([each["port"] for each in rule["ports"]], [11211, 11214, 11215])
                     # The alerts change with the program.
                     objects["PrometheusRule/x"]["spec"] = expected["PrometheusRule/x"]["spec"]
+                # A comment is all that an image of 0.5 finds new in its settings.
+                data = objects["ConfigMap/x"]["data"]
+                comment, data["henge.toml"] = data["henge.toml"].split("\n", 1)
+                self.assertEqual(comment, "# henge: apply on change")
                 # Each rendering draws a key.
                 objects["Secret/x-key"]["data"] = expected["Secret/x-key"]["data"]
                 self.assertEqual(objects, expected)
+
+    @support.long
+    def test_only_settings_that_need_a_restart_roll_the_pods(self) -> None:
+        plain = pod_of(self.render({}))
+        live = dict.fromkeys(reloadable_settings(), "1")
+        values = {"settings": {**live, "cluster.name": "a"}, "replicas": 2, "size": 2}
+        self.assertEqual(pod_of(self.render(values)), plain)
+        first, second = (pod_of(self.render({"settings": {"client.backlog": size}})) for size in (10, 20))
+        self.assertNotIn(first, (plain, second))
+        self.assertEqual(pod_of(self.render({"settings": {**live, "client.backlog": 10}})), first)
+        cpu = {"requests": {"cpu": 1}}
+        first, second = (pod_of(self.render({"resources": cpu, "workers": count})) for count in (1, 2))
+        self.assertNotEqual(first, second)
 
     @support.long
     def test_without_the_test_pod_the_network_policy_has_no_rule_for_it(self) -> None:

@@ -22,6 +22,7 @@ metadata:
   labels: {"app.kubernetes.io/name":"henge"}
 data:
   henge.toml: |
+    # henge: apply on change
     cluster.key-file = "/etc/henge/key/cluster.key"
     cluster.replicas = 1
     cluster.seeds = ["henge-0.henge-nodes","henge-1.henge-nodes","henge-2.henge-nodes"]

@@ -82,3 +82,17 @@ values.yaml of a parent remove them.
 {{- end }}
 {{- toYaml $resources }}
 {{- end }}
+
+{{/*
+A checksum of the given settings that a running node cannot apply, so that a change of them rolls the pods. Empty if
+there are none. The chart's own settings follow from values that change the pods anyway.
+*/}}
+{{- define "henge.restartChecksum" -}}
+{{- $settings := .Values.settings | default dict | deepCopy }}
+{{- /* Without resources, workers sets the CPU request. */}}
+{{- if .Values.resources }}{{ $settings = merge $settings (dict "workers" .Values.workers) }}{{ end }}
+{{- range .Files.Get "files/reloadable.txt" | trim | splitList "\n" }}{{ $_ := unset $settings (trim .) }}{{ end }}
+{{- /* A pod with a new cluster name cannot join the others, so a rollout would never end. */}}
+{{- $_ := unset $settings "cluster.name" }}
+{{- with $settings }}{{ toJson . | sha256sum }}{{ end }}
+{{- end }}

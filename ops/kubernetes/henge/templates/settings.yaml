@@ -38,6 +38,7 @@ metadata:
   labels: {{ include "henge.objectLabels" (list .) }}
 data:
   henge.toml: |
+    # henge: apply on change
     {{- range $key, $value := $settings }}
     {{ $key }} = {{ toJson $value }}
     {{- end }}

@@ -36,7 +36,9 @@ spec:
   template:
     metadata:
       labels: {{ include "henge.objectLabels" (list . .Values.podLabels) }}
-      {{- with .Values.podAnnotations }}
+      {{- $annotations := .Values.podAnnotations | default dict | deepCopy }}
+      {{- with include "henge.restartChecksum" . }}{{ $_ := set $annotations "henge/settings-checksum" . }}{{ end }}
+      {{- with $annotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:
