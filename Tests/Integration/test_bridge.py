@@ -62,6 +62,18 @@ class BridgeCase(support.ClusterTest):
 
 
 class BridgeTest(BridgeCase):
+    def test_keys_have_their_control_characters_in_a_pipe_but_not_on_a_terminal(self) -> None:
+        bridge = self.start_bridge(self.start_old().address, self.start_node())
+        key = "\x1b]0;title\x07key"
+        self.assertEqual(self.connect(bridge.client).set(key, "1"), "STORED")
+        bridge.enter("to-henge")
+        self.assertEqual(bridges.run([bridge], "keys"), key + "\n")
+        terminal, window = os.openpty()
+        with open(terminal, "rb", buffering=0) as screen, open(window, "wb") as output:
+            command = [support.henge, "bridge", "keys", "-n", f"unix:{bridge.directory}/admin.sock"]
+            subprocess.run(command, stdout=output, check=True, timeout=60)
+            self.assertEqual(screen.readline(), b"?]0;title?key\r\n")
+
     def test_items_move_there_and_back_under_open_connections_of_each_protocol(self) -> None:
         node = self.start_node()
         bridge = self.start_bridge(self.start_old().address, node)

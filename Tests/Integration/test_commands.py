@@ -31,6 +31,18 @@ def report(cluster: Cluster, *arguments: str, via: str = "n1") -> Any:
     return json.loads(cluster.run(*arguments, "-o", "json", via=via).stdout)
 
 
+class EnvironmentTest(ClusterTest):
+    def test_commands_find_the_node_that_the_variables_of_a_container_describe(self) -> None:
+        cluster = self.cluster(1, seeds=False)
+        data = cluster.nodes[0].data
+        for variables in ({"HENGE_DATA_DIR": str(data)}, {"HENGE_ADMIN_SOCKET": str(data / "admin.sock")}):
+            for command in ("set a b", "get a", "restart --dry-run"):
+                done = subprocess.run(
+                    [support.henge, *command.split()], env=variables, capture_output=True, timeout=WAIT_SECONDS
+                )
+                self.assertEqual(done.returncode, 0, done.stderr)
+
+
 class ItemCommandsTest(Users):
     def test_commands_carry_any_bytes_and_show_who_has_them(self) -> None:
         cluster = self.cluster()

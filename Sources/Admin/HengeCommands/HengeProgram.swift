@@ -16,6 +16,7 @@ package enum HengeProgram {
     /// - Parameter arguments: without the program's name.
     /// - Returns: the exit code; all messages are written.
     package static func run(_ arguments: [String], in context: CommandContext) async -> Int32 {
+        let hints = TypingHints(arguments)
         var (arguments, context) = (arguments == ["--version"] ? ["version"] : arguments, context)
         if arguments.starts(with: ["serve"]) || arguments.starts(with: ["config", "print"]) {
             let reserved: Set<String> = arguments[0] == "serve" ? [] : ["-n"]
@@ -23,7 +24,7 @@ package enum HengeProgram {
             if MemcachedOptions.asksForVersion(context.memcachedArguments) { arguments = ["version"] }
         }
         do {
-            if let error = strangeCommand(arguments[...], of: Henge.self) { throw error }
+            if let error = hints.unknownCommand { throw error }
             var command = try Henge.parseAsRoot(arguments)
             if let command = command as? any ContextCommand {
                 return try await command.run(in: context).rawValue
@@ -31,7 +32,7 @@ package enum HengeProgram {
             try command.run()
             return ExitStatus.done.rawValue
         } catch {
-            return await report(error, in: context).rawValue
+            return await report(error, in: context, hints: hints).rawValue
         }
     }
 
@@ -44,24 +45,11 @@ package enum HengeProgram {
         }
     }
 
-    /// Detects an unknown command, and suggests the closest known one.
-    private static func strangeCommand(
-        _ words: ArraySlice<String>,
-        of parent: any ParsableCommand.Type
-    ) -> CommandError? {
-        let commands = parent.configuration.subcommands
-        guard !commands.isEmpty, let word = words.first, !word.hasPrefix("-"), word != "help" else { return nil }
-        if let command = commands.first(where: { $0._commandName == word || $0.configuration.aliases.contains(word) }) {
-            return strangeCommand(words.dropFirst(), of: command)
-        }
-        let names = commands.map { $0._commandName } + ["help"]
-        let nearest = names.first { word.count > 2 && $0.hasPrefix(word) } ?? Spelling.nearest(to: word, among: names)
-        let help = parent == Henge.self ? "henge help" : "henge help \(parent._commandName)"
-        let advice = nearest.map { "did you mean '\($0)'?" } ?? "run '\(help)' to list the commands"
-        return CommandError(.usage, "unknown command '\(word)'; \(advice)")
-    }
-
-    private static func report(_ error: any Error, in context: CommandContext) async -> ExitStatus {
+    private static func report(
+        _ error: any Error,
+        in context: CommandContext,
+        hints: TypingHints? = nil
+    ) async -> ExitStatus {
         switch error {
         case let error as CommandError:
             guard let address = error.doubtfulAddress else { return fail(error.status, error.description, context) }
@@ -75,7 +63,8 @@ package enum HengeProgram {
                 context.output(message + "\n")
                 return .done
             }
-            return fail(code == .validationFailure ? .usage : .failed, message, context)
+            guard code == .validationFailure else { return fail(.failed, message, context) }
+            return fail(.usage, hints?.improve(message) ?? message, context)
         }
     }
 

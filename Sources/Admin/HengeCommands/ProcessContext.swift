@@ -47,8 +47,31 @@ extension CommandContext {
         }
         context.readInput = { try readInput(bytesMax: $0) }
         context.unixMilliseconds = { SystemClock.read().unixMilliseconds }
-        context.adminSockets = { [host = context.host] in adminSockets(in: host.socketParents) }
+        context.adminSockets = { [host = context.host] in
+            adminSocket(by: environment).map { [$0] } ?? adminSockets(in: host.socketParents)
+        }
         return context
+    }
+
+    /// The socket of a running node that was started with these variables, as in a container.
+    private static func adminSocket(by environment: [String: String]) -> String? {
+        var paths = [environment["HENGE_ADMIN_SOCKET"]].compactMap(\.self)
+        if let directory = environment["HENGE_DATA_DIR"], !directory.isEmpty {
+            paths.append("\(directory)/\(NodeSettings.adminSocketName)")
+            // The image's entry point uses this place if the directory is read-only. Any user can create it.
+            let spare = "/dev/shm/henge/\(NodeSettings.adminSocketName)"
+            var status = stat()
+            if access(directory, W_OK) != 0, lstat(spare, &status) == 0, status.st_uid == geteuid() {
+                paths.append(spare)
+            }
+        }
+        return paths.first { !$0.isEmpty && isListening($0) }
+    }
+
+    private static func isListening(_ path: String) -> Bool {
+        guard let descriptor = try? LocalListener.connect(to: path) else { return false }
+        Socket.close(descriptor)
+        return true
     }
 
     /// The sockets of nodes that run, in directories of theirs below `parents`.
@@ -58,9 +81,7 @@ extension CommandContext {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? []
             for name in names.sorted() where access("\(parent)/\(name)/\(BridgeFlags.stateFileName)", F_OK) != 0 {
                 let path = "\(parent)/\(name)/\(NodeSettings.adminSocketName)"
-                guard let descriptor = try? LocalListener.connect(to: path) else { continue }
-                Socket.close(descriptor)
-                found.append(path)
+                if isListening(path) { found.append(path) }
             }
         }
         return found

@@ -31,7 +31,9 @@ package struct SettingsFile: Sendable {
         } catch let error as TOMLParseError {
             let start = error.source.begin
             let reason = error.description.split(whereSeparator: \.isNewline).joined(separator: " ")
-            throw SettingsError("\(name):\(start.line):\(start.column): \(reason)")
+            throw SettingsError(
+                "\(name):\(start.line):\(start.column): \(Self.missingQuotes(in: text, line: start.line) ?? reason)"
+            )
         } catch {
             throw SettingsError("\(name): \(error)")
         }
@@ -56,6 +58,22 @@ package struct SettingsFile: Sendable {
                 values.append((setting, value, "\(name)\(positions.suffix(setting.key))"))
             }
         }
+    }
+
+    /// The advice if a line of invalid TOML assigns text without quotes, such as `memory = 1G`.
+    private static func missingQuotes(in text: String, line: Int) -> String? {
+        let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
+        guard lines.indices.contains(line - 1) else { return nil }
+        let parts = lines[line - 1].prefix { $0 != "#" }.split(separator: "=", maxSplits: 1)
+        guard parts.count == 2, !parts[1].contains(where: { "\"'{\\".contains($0) }) else { return nil }
+        let (key, value) = (parts[0].unwrapped, parts[1].unwrapped)
+        let isDecimal = Double(value) != nil && !(value.hasPrefix("0") && value.count > 1 && !value.hasPrefix("0."))
+        guard !value.isEmpty, !isDecimal, value != "true", value != "false" else { return nil }
+        let isList = value.hasPrefix("[") && value.hasSuffix("]")
+        let elements = value.dropFirst().dropLast().split(separator: ",").map(\.unwrapped)
+        guard isList ? !elements.isEmpty : value != "[" else { return nil }
+        return
+            "the value needs quotes: write \(key) = \(isList ? SettingField.list(elements) : SettingField.quoted(value))"
     }
 
     private static let sections = Set(SettingsTable.all.map(\.section)).subtracting([""])

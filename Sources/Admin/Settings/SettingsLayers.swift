@@ -113,7 +113,13 @@ package struct SettingsLayers: Sendable {
                 try resolved.apply([], try MemcachedOptions(file: name, text: text, host: host))
             }
         }
-        faults += strangeNames
+        for name in unknownNames {
+            if let fault = Self.fault(ofUnknown: name) {
+                faults.append(fault)
+            } else {
+                resolved.notes.append("environment variable \(name) is not a setting, and is ignored")
+            }
+        }
         for setting in SettingsTable.all {
             let name = setting.environmentName
             // Service managers cannot unset a variable, only empty it.
@@ -154,21 +160,33 @@ package struct SettingsLayers: Sendable {
         return .string(name[...slash] + path)
     }
 
-    /// Variables that look like settings, but match none.
-    private var strangeNames: [SettingsError] {
-        let known = SettingsTable.all.map(\.environmentName)
-        return environment.keys.sorted().filter { $0.hasPrefix("HENGE_") }.compactMap { name in
-            guard !known.contains(name), !Self.reservedNames.contains(name),
-                !Self.isServiceLink(name, environment[name] ?? "")
-            else { return nil }
-            let candidates = known + Self.reservedNames.sorted()
-            let guess =
-                Spelling.nearest(to: name, among: candidates)
-                ?? candidates.first { $0.hasSuffix("_" + name.dropFirst("HENGE_".count)) }
-            return SettingsError(
-                "unknown environment variable \(name)" + (guess.map { "; did you mean \($0)?" } ?? "")
-            )
+    /// The variables that begin like those of settings, but match none.
+    private var unknownNames: [String] {
+        let known = Self.reservedNames.union(SettingsTable.all.map(\.environmentName))
+        return environment.filter { name, value in
+            name.hasPrefix("HENGE_") && !known.contains(name) && !Self.isServiceLink(name, value)
+        }.keys.sorted()
+    }
+
+    /// The error if an unknown variable resembles a setting: it is near a name or a flag, or begins with a section.
+    private static func fault(ofUnknown name: String) -> SettingsError? {
+        func word(_ text: some StringProtocol) -> String { String(text.uppercased().map { $0 == "-" ? "_" : $0 }) }
+        let typed = word(name.dropFirst("HENGE_".count))
+        let names = SettingsTable.all.map(\.environmentName) + reservedNames.sorted()
+        let spellings =
+            names.map { (String($0.dropFirst("HENGE_".count)), $0) }
+            + SettingsTable.all.map { (word($0.flag.dropFirst(2)), $0.environmentName) }
+        let near = Spelling.typo(typed, among: spellings.map(\.0))
+        if let guess = spellings.first(where: { $0.0 == near })?.1 ?? names.first(where: { $0.hasSuffix("_" + typed) })
+        {
+            return SettingsError("unknown environment variable \(name); did you mean \(guess)?")
         }
+        guard SettingsTable.all.contains(where: { !$0.section.isEmpty && typed.hasPrefix(word($0.section) + "_") })
+        else { return nil }
+        let guess = Spelling.nearest(to: name, among: names).map { "did you mean \($0)?" }
+        return SettingsError(
+            "unknown environment variable \(name); \(guess ?? "'henge config sample' lists the settings")"
+        )
     }
 
     /// Kubernetes sets variables for every service of a namespace (`HENGE_SERVICE_HOST`, `HENGE_PORT=tcp://…`,

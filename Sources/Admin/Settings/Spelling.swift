@@ -18,6 +18,14 @@ package enum Spelling {
         return best.candidate
     }
 
+    /// The same for a word that may well be something else: one typing error, or one in four bytes.
+    package static func typo(_ word: String, among candidates: some Sequence<String>) -> String? {
+        nearest(to: word, among: candidates).flatMap { candidate in
+            let errors = distance(Array(word.lowercased().utf8), Array(candidate.lowercased().utf8))
+            return errors <= max(1, word.utf8.count / 4) ? candidate : nil
+        }
+    }
+
     /// How many bytes must be inserted, removed, replaced or swapped with their neighbour to turn one into the other
     /// ("optimal string alignment").
     static func distance(_ left: [UInt8], _ right: [UInt8]) -> Int {

@@ -160,7 +160,13 @@ struct BridgeCommand: ParsableCommand {
             // On the way back, all bridges have the same source.
             let returning = entries.filter { $0.report.phase == "to-old" }.prefix(1)
             for entry in entries.filter({ $0.report.phase != "to-old" }) + returning {
-                try context.outputBytes(try await lines(from: entry.client))
+                let keys = try await lines(from: entry.client)
+                guard context.isOutputTerminal else {
+                    try context.outputBytes(keys)
+                    continue
+                }
+                let texts = keys.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
+                context.output(texts.map { PlainText.safe($0) + "\n" }.joined())
             }
             return .done
         }
