@@ -185,7 +185,7 @@ let package = Package(
             ]
         ),
         shell("Node/SystemdSupport", ["CSystemd", logging]),
-        shell("Admin/Settings", ["ClusterCore", "Encryption", toml]),
+        shell("Admin/Settings", ["Accounts", "ClusterCore", "Encryption", toml]),
         .target(
             name: "CDashboard",
             path: "Sources/Admin/CDashboard",

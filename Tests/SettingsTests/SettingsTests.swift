@@ -266,11 +266,54 @@ private func expectOthers(_ settings: NodeSettings) {
         ("HENGE_CLUSTER_REPLICA", "did you mean HENGE_CLUSTER_REPLICAS?"),
         ("HENGE_SEEDS", "did you mean HENGE_CLUSTER_SEEDS?"),
         ("HENGE_CLIENT_PORT", "unknown environment variable HENGE_CLIENT_PORT"),
-        ("HENGE_XYZZYPLUGHFROTZ", "unknown environment variable HENGE_XYZZYPLUGHFROTZ"),
+        ("HENGE_SEED", "did you mean HENGE_CLUSTER_SEEDS?"), ("HENGE_TOKN", "did you mean HENGE_TOKEN?"),
+        ("HENGE_USERS_FILE", "did you mean HENGE_CLIENT_USERS_FILE?"),
     ])
-    func `an unknown variable is an error`(_ name: String, _ expected: String) {
+    func `an unknown variable that resembles a setting is an error`(_ name: String, _ expected: String) {
         let text = message { _ = try resolve(environment: [name: "1"]) }
         #expect(text.hasPrefix("unknown environment variable \(name)") && text.contains(expected), "\(text)")
+    }
+
+    @Test(arguments: ["HENGE_VERSION", "HENGE_HOME", "HENGE_IMAGE", "HENGE_TAG", "HENGE_", "HENGE_XYZZYPLUGHFROTZ"])
+    func `any other unknown variable gets a warning`(_ name: String) throws {
+        let warnings = try resolve(environment: [name: "1"]).warnings
+        #expect(warnings == ["environment variable \(name) is not a setting, and is ignored"])
+    }
+
+    @Test(arguments: [
+        ("[store]\nmemory = 1G # more later\n", "memory = \"1G\""), ("name = n1\r\nzone = \"a\"", "name = \"n1\""),
+        ("[cluster]\r\nseeds = [10.0.0.1, b]\r\n", "seeds = [\"10.0.0.1\", \"b\"]"),
+        ("[client]\nunix-mode = 0770", "unix-mode = \"0770\""), ("workers = 1\nworkers = 2", nil),
+    ])
+    func `a value without its quotes is shown with them`(_ text: String, _ line: String?) {
+        let error = message { _ = try resolve(file: text) }
+        #expect(line.map { error.hasSuffix("needs quotes: write \($0)") } ?? !error.contains("quotes"), "\(error)")
+    }
+
+    @Test(arguments: [
+        ("shop=11301", "shop=127.0.0.1:11301"), ("shop=:11301", "shop=127.0.0.1:11301"),
+        ("shop=*", "shop=0.0.0.0:11211"), ("shop=[::1]:5", "shop=[::1]:5"), ("shop=unix:/a=b", "shop=/a=b"),
+        ("blog=5,none,shop=6,shop=6", "shop=127.0.0.1:6"),
+    ])
+    func `a tenant's listener is on loopback unless it has an address`(_ text: String, _ shown: String) throws {
+        let settings = try resolve(environment: ["HENGE_CLIENT_LISTEN": text]).settings
+        #expect(SettingsTable.setting("client.listen")?.show(settings) == "[\"\(shown)\"]")
+        #expect(settings.clientListen.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("listen = \"=5\"", "a tenant's name"), ("listen = \"-=5\"", "a tenant's name"),
+        ("listen = \"shop = 5\"", "a tenant's name"), ("listen = \"shop=\"", "TENANT=PORT"),
+        ("listen = \"shop=0\"", "TENANT=PORT"), ("listen = \"shop=70000\"", "TENANT=PORT"),
+        ("listen = \"shop=a/b\"", "TENANT=PORT"), ("listen = \"shop=5,blog=5\"", "share a port"),
+        ("listen = \"0.0.0.0,shop=11211\"", "share a port"),
+        ("listen-tls = \"shop=5\"", "needs client.tls-certificate"),
+        ("listen-tls = \"shop=/a\"", "has no TLS"), ("unix-socket = \"shop=/a\"", "in client.listen"),
+        ("listen = \"" + (1...65).map { "shop=\($0)" }.joined(separator: ",") + "\"", "the limit is 64"),
+    ])
+    func `a wrong listener of a tenant is refused`(_ line: String, _ expected: String) {
+        let error = message { _ = try resolve(file: "[client]\n" + line) }
+        #expect(error.contains(expected), "\(error)")
     }
 
     @Test func `values of flags and variables are told with their names`() {

@@ -343,6 +343,7 @@ package struct AdminRouter: Sendable {
         case .reload:
             if let name = try? call.body().node, let response = try await reload(member: name) { return response }
             return Self.json(try await administration.reload())
+        case .doctor: return Self.json(try await administration.runDoctorCheck())
         case .restart: return Self.json(try await administration.restart(try call.restartRequest()), status: 202)
         default:
             if let node = administration.asNode { return try await carryOut(call, at: node) }
@@ -356,8 +357,8 @@ package struct AdminRouter: Sendable {
     ) async throws(AdministrationError) -> AdminResponse {
         let query = call.query
         switch call.route {
-        case .livez, .readyz, .version, .metrics, .access, .tasks, .settings, .log, .reload, .restart, .bridge,
-            .bridgeStep, .bridgeKeys:
+        case .livez, .readyz, .version, .metrics, .access, .tasks, .settings, .log, .reload, .restart, .doctor,
+            .bridge, .bridgeStep, .bridgeKeys:
             preconditionFailure("\(call.route) is not for nodes only")
         case .status: return Self.json(await node.status())
         case .ring: return Self.json(await node.ring(key: query.has("key") ? try query.key() : nil))
@@ -383,7 +384,6 @@ package struct AdminRouter: Sendable {
             return try await run(.set(try query.key(), value: call.request.body, flags: flags, seconds: seconds), node)
         case .valueDelete: return try await run(.delete(try query.key()), node)
         case .flush: return try await run(.flush(tenant: try call.flushedTenant()), node)
-        case .doctor: return Self.json(try await node.runDoctorCheck())
         case .settingsCompare: return Self.json(try await node.compareSettings())
         case .drain:
             let task = try await node.drain(node: try call.named(\.node), force: call.isForced, by: call.caller)

@@ -29,6 +29,9 @@ package protocol ProcessAdministration: MonitoredProcess {
 
     /// Reads the settings again, and the files that they name. Where something cannot be used, nothing changes.
     func reload() async throws(AdministrationError) -> ReloadReport
+
+    /// A node checks all members, and a gateway only itself.
+    func runDoctorCheck() async throws(AdministrationError) -> DoctorReport
 }
 
 extension NodeAdministration {
@@ -73,9 +76,6 @@ package protocol NodeAdministration: ProcessAdministration {
 
     /// Ends the rebalance pause on all reachable members, so that they remove failed members from the ring.
     func resumeRebalancing() async throws(AdministrationError) -> ResumptionReport
-
-    /// Tests connectivity and configuration between this node and the others. Takes a second if one is unreachable.
-    func runDoctorCheck() async throws(AdministrationError) -> DoctorReport
 
     /// This node's statistics.
     func statistics() async -> StatisticsReport

@@ -17,11 +17,11 @@ package struct InstanceDefaults: Sendable {
     /// - Parameter isDefault: whether no layer sets that key.
     init(_ settings: NodeSettings, host: HostFacts, isDefault: (String) -> Bool) {
         let (number, label): (Int, String)
-        if let client = (settings.clientListen + settings.tlsListen).first {
+        if let client = settings.clientAddresses.first?.place {
             number = Int(client.port)
             label = IPAddress(client.host)?.isUnspecified == true ? "\(number)" : "\(client.host)-\(number)"
         } else {
-            let hash = KeyHash.hash(Array((settings.unixSocket ?? "").utf8))
+            let hash = KeyHash.hash(Array((settings.unixSocket ?? settings.tenantListeners.first?.path ?? "").utf8))
             number = Self.socketNumbers.lowerBound + Int(hash % UInt64(Self.socketNumbers.count))
             label = String(hash >> 32, radix: 16)
         }
@@ -41,7 +41,7 @@ extension NodeSettings {
 
     /// Whether a client listener takes the port of that place.
     func hasClients(at place: HostAndPort) -> Bool {
-        (clientListen + tlsListen).contains { client in
+        clientAddresses.contains { _, client in
             Self.overlap(client.host == "localhost" ? HostAndPort(host: "127.0.0.1", port: client.port) : client, place)
         }
     }

@@ -139,6 +139,9 @@ package struct MemcachedOptions: Sendable {
         _ value: String,
         _ treatment: MemcachedOption.Treatment
     ) throws(SettingsError) {
+        if name == "-c" || name == "-f", Double(value) == nil, value.contains(where: { $0 == "." || $0 == "/" }) {
+            throw SettingsError("\(spelling) takes a number, as in memcached: pass '\(value)' with --config")
+        }
         switch treatment {
         case .setting(let key): set(key, spelling, value)
         case .special: given[name, default: []].append(value)
@@ -202,11 +205,12 @@ package struct MemcachedOptions: Sendable {
             }
             for prefix in listener.ignored { ignore("-l \(prefix)") }
             let text = listener.address
-            let place = text == "none" ? nil : HostAndPort(text, defaultPort: port ?? 11211)
+            let tenant = try? TenantListener(text, isSecured: false, defaultPort: port ?? 11211)
+            let place = text == "none" || text.contains("=") ? nil : HostAndPort(text, defaultPort: port ?? 11211)
             if place?.port == 0 { continue }
             // An invalid address stays as it is, for the error message.
             let full = Int(text) == nil || text == "0" ? place?.description ?? text : text
-            var all = [full]
+            var all = [tenant?.description ?? full]
             if let place, place.host == "*", hasIPv6 { all.append("[::]:\(place.port)") }
             if isSecured, listener.security != .plain {
                 secured += all

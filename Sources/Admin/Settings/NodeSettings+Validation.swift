@@ -82,7 +82,7 @@ extension NodeSettings {
     /// Warnings to log at startup about settings that are valid but questionable.
     package var warnings: [String] {
         var warnings = PrefixAdvice.warnings(for: cacheAside)
-        if tlsListen.isEmpty, tlsCertificate != nil {
+        if !hasTLSListener, tlsCertificate != nil {
             warnings.append("client.tls-certificate is set, but there is no TLS listener: set client.listen-tls")
         }
         if gatewayKeyFile != nil, gatewaysFile == nil, !isGateway {
@@ -107,24 +107,36 @@ extension NodeSettings {
 
     private func checkClients(_ list: inout FaultList) {
         list.check(
-            !clientListen.isEmpty || !tlsListen.isEmpty || unixSocket != nil,
+            !clientListen.isEmpty || !tlsListen.isEmpty || unixSocket != nil || !tenantListeners.isEmpty,
             "no client listener is configured: set client.listen, client.listen-tls or client.unix-socket"
         )
         for (name, places) in [("client.listen", clientListen), ("client.listen-tls", tlsListen)] {
             list.check(places.count <= Self.listenersMax, "\(name) has more than \(Self.listenersMax) addresses")
         }
         list.check(
-            tlsListen.isEmpty || (tlsCertificate != nil && tlsKey != nil),
+            !hasTLSListener || (tlsCertificate != nil && tlsKey != nil),
             "client.listen-tls needs client.tls-certificate and client.tls-key"
         )
-        let pathBytes = unixSocket?.utf8.count ?? 0
+        let sockets = tenantListeners.map { ("the socket of tenant \($0.tenant)", $0.path) }
+        for case (let name, let path?) in [("client.unix-socket", unixSocket)] + sockets {
+            list.check(
+                path.utf8.count <= Self.socketPathBytesMax,
+                """
+                \(name) is \(path.utf8.count) bytes long, but the limit for a socket path is \
+                \(Self.socketPathBytesMax): choose a shorter path
+                """
+            )
+        }
+        let misplaced = unixSocket.flatMap { try? TenantListener($0, isSecured: false, defaultPort: 0) }
         list.check(
-            pathBytes <= Self.socketPathBytesMax,
-            """
-            client.unix-socket is \(pathBytes) bytes long, but the limit for a socket path is \
-            \(Self.socketPathBytesMax): choose a shorter path
-            """
+            misplaced?.path == nil,
+            "client.unix-socket takes no tenant: put '\(unixSocket ?? "")' in client.listen (--listen)"
         )
+        var names: [UInt32: String] = [:]
+        for name in tenantListeners.map(\.tenant) {
+            let other = names.updateValue(name, forKey: StoredKey.number(ofTenant: name)) ?? name
+            list.check(other == name, "tenant names \(other) and \(name) hash to the same id: rename one")
+        }
     }
 
     var hasRoomForNearCaches: Bool { nearMemoryBytes / Self.nearWorkerBytesMin >= workers }
@@ -178,10 +190,9 @@ extension NodeSettings {
     /// Two listeners on one TCP port would fail later with "address in use", which does not identify the settings.
     private func checkListeners(_ list: inout FaultList) {
         let cluster = isGateway ? [] : [("cluster.listen", clusterListen)]
-        let places =
-            clientListen.map { ("client.listen", $0) } + tlsListen.map { ("client.listen-tls", $0) } + cluster + [
-                ("admin.listen", adminListen)
-            ] + (metricsListen.map { [("admin.metrics-listen", $0)] } ?? [])
+        let places: [(String, HostAndPort)] =
+            clientAddresses.map { ($0.key, $0.place) } + cluster + [("admin.listen", adminListen)]
+            + (metricsListen.map { [("admin.metrics-listen", $0)] } ?? [])
         for (index, (name, place)) in places.enumerated() {
             for (otherName, other) in places[..<index] {
                 list.check(

@@ -23,6 +23,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// Where memcache clients connect by TLS. At most `listenersMax` places; needs certificate and key.
     package var tlsListen: [HostAndPort] = []
 
+    /// The elements of these two settings that name a tenant, and so are in neither of the lists above.
+    package var tenantListeners: [TenantListener] = []
+
     /// PEM files: the certificate chain presented to clients, and its private key.
     package var tlsCertificate: String?
     package var tlsKey: String?
@@ -239,6 +242,7 @@ package struct NodeSettings: Hashable, Sendable {
         var settings = self
         settings.clientListen = []
         settings.tlsListen = []
+        settings.tenantListeners = []
         (settings.tlsCertificate, settings.tlsKey, settings.tlsClientAuthority) = (nil, nil, nil)
         settings.unixSocket = nil
         settings.usersFile = nil
@@ -254,9 +258,19 @@ package struct NodeSettings: Hashable, Sendable {
         for setting in SettingsTable.all where setting.reload == .value { setting.field.copy(newer, &self) }
     }
 
+    /// Where clients connect by TCP, with or without a tenant, and the settings that say so.
+    package var clientAddresses: [(key: String, place: HostAndPort)] {
+        let tenants = tenantListeners.compactMap { listener in
+            listener.address.map { (listener.isSecured ? "client.listen-tls" : "client.listen", $0) }
+        }
+        return clientListen.map { ("client.listen", $0) } + tlsListen.map { ("client.listen-tls", $0) } + tenants
+    }
+
+    package var hasTLSListener: Bool { !tlsListen.isEmpty || tenantListeners.contains(where: \.isSecured) }
+
     /// The hosts that are named, by a name or an address, with the settings that name them.
     package var hosts: [(key: String, host: String)] {
-        clientListen.map { ("client.listen", $0.host) } + tlsListen.map { ("client.listen-tls", $0.host) }
+        clientAddresses.map { ($0.key, $0.place.host) }
             + [("cluster.listen", clusterListen.host), ("admin.listen", adminListen.host)]
             + seeds.map { ("cluster.seeds", $0.host) } + (advertise.map { [("cluster.advertise", $0)] } ?? [])
     }

@@ -152,13 +152,15 @@ struct SettingField: Sendable {
         )
     }
 
-    static func listeners(_ path: Path<[HostAndPort]>, defaultPort: UInt16) -> Self {
+    static func listeners(isSecured: Bool, defaultPort: UInt16) -> Self {
         Self(
-            path,
+            \.[listenersWithTLS: isSecured],
             .list,
             "ADDR,…",
-            show: { list($0.map(\.description)) },
-            parse: { value, _ throws(SettingsError) in try value.asListeners(defaultPort: defaultPort) }
+            show: { list($0.plain.map(\.description) + $0.tenants.map(\.description)) },
+            parse: { value, _ throws(SettingsError) in
+                try value.asListeners(isSecured: isSecured, defaultPort: defaultPort)
+            }
         )
     }
 
@@ -189,4 +191,16 @@ struct SettingField: Sendable {
     }
 
     static func list(_ texts: [String]) -> String { "[" + texts.map(quoted).joined(separator: ", ") + "]" }
+}
+
+extension NodeSettings {
+    /// The value of `client.listen-tls` or `client.listen`.
+    fileprivate subscript(listenersWithTLS isSecured: Bool) -> (plain: [HostAndPort], tenants: [TenantListener]) {
+        get { (isSecured ? tlsListen : clientListen, tenantListeners.filter { $0.isSecured == isSecured }) }
+        set {
+            if isSecured { tlsListen = newValue.plain } else { clientListen = newValue.plain }
+            let others = tenantListeners.filter { $0.isSecured != isSecured }
+            tenantListeners = isSecured ? others + newValue.tenants : newValue.tenants + others
+        }
+    }
 }

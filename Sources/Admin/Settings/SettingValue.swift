@@ -230,15 +230,24 @@ package enum SettingValue: Hashable, Sendable {
         try Self.places(try asList(), defaultPort: defaultPort, atMost: limit, areListeners: false)
     }
 
-    /// Places to listen for clients. `none` removes those before it.
-    func asListeners(defaultPort: UInt16) throws(SettingsError) -> [HostAndPort] {
-        let parts = try asList().reversed().prefix { $0.lowercased() != "none" }.reversed()
-        return try Self.places(
-            Array(parts),
-            defaultPort: defaultPort,
-            atMost: NodeSettings.listenersMax,
-            areListeners: true
-        )
+    /// Places to listen for clients, without and with a tenant. `none` removes those before it.
+    func asListeners(
+        isSecured: Bool,
+        defaultPort: UInt16
+    ) throws(SettingsError) -> (plain: [HostAndPort], tenants: [TenantListener]) {
+        var (plain, tenants): ([String], [TenantListener]) = ([], [])
+        for part in try asList().reversed().prefix(while: { $0.lowercased() != "none" }).reversed() {
+            if let listener = try TenantListener(part, isSecured: isSecured, defaultPort: defaultPort) {
+                if !tenants.contains(listener) { tenants.append(listener) }
+            } else {
+                plain.append(part)
+            }
+            guard tenants.count <= TenantListener.countMax else {
+                throw SettingsError("too many listeners of tenants: the limit is \(TenantListener.countMax)")
+            }
+        }
+        let limit = NodeSettings.listenersMax
+        return (try Self.places(plain, defaultPort: defaultPort, atMost: limit, areListeners: true), tenants)
     }
 
     private static func places(

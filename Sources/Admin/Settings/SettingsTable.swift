@@ -93,23 +93,23 @@ package enum SettingsTable {
         Setting(
             "client.listen",
             "--listen",
-            .listeners(\.clientListen, defaultPort: 11211),
+            .listeners(isSecured: false, defaultPort: 11211),
             group: .common,
             roles: [.node, .gateway],
             help: """
-                addresses for unencrypted memcached clients, as HOST or HOST:PORT; 'none' accepts clients only over \
-                TLS or the unix socket
+                addresses for unencrypted memcached clients, as HOST or HOST:PORT, or 'none'; clients at TENANT=PORT \
+                (on loopback), TENANT=HOST:PORT or TENANT=/SOCKET use that tenant without a login
                 """
         ),
         Setting(
             "client.listen-tls",
             "--listen-tls",
-            .listeners(\.tlsListen, defaultPort: 11214),
+            .listeners(isSecured: true, defaultPort: 11214),
             group: .security,
             roles: [.node, .gateway],
             help: """
-                addresses for memcached clients that use TLS (default port 11214); requires --tls-certificate and \
-                --tls-key
+                addresses for memcached clients that use TLS (default port 11214), with tenants as in --listen; \
+                requires --tls-certificate and --tls-key
                 """
         ),
         Setting(

@@ -198,7 +198,11 @@ package struct DataPlane: ~Copyable {
     // MARK: - Logins
 
     /// Opens the session of a new client connection.
-    package mutating func open(_ session: ClientSession) { sessions.authenticator.open(session, &sessions.responder) }
+    ///
+    /// - Parameter tenant: that of its listener; 0 is none.
+    package mutating func open(_ session: ClientSession, tenant: UInt32 = 0) {
+        sessions.authenticator.open(session, tenant: tenant, &sessions.responder)
+    }
 
     /// Opens a session with a verified client certificate. It is logged in as the user of that name, if there is one.
     package mutating func open(_ session: ClientSession, certificate name: String) {

@@ -31,6 +31,8 @@ package struct DataPlaneConfiguration: Sendable {
     package var allowsWatch = true
     /// Whether clients may connect by TLS.
     package var hasCertificates = false
+    /// The tenants that have listeners, by number.
+    package var listenerTenants: [UInt32: String] = [:]
     /// The users that may log in; nil if clients need no login.
     package var users: Users?
     /// Only simulations and tests switch a rule off.

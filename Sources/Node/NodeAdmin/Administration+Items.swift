@@ -59,15 +59,12 @@ extension Administration {
             return try await ItemClient(node: node, tenant: key.tenant).run(request)
         case .flush(let tenant):
             try await checkService(tenant: tenant)
-            for owner in [tenant] + (tenant == nil ? tenants : []) {
-                _ = try await ItemClient(node: node, tenant: owner).run(request)
-            }
-            return []
+            return try await ItemClient(node: node, tenant: tenant).run(request)
         }
     }
 
     /// The tenants' names, sorted.
-    var tenants: [String] { node.shared.users?.tenants.values.sorted() ?? [] }
+    var tenants: [String] { node.shared.tenantNames.values.sorted() }
 
     /// Throws where this node cannot act on the tenant's items.
     func checkService(tenant: String?) async throws(AdministrationError) {
@@ -83,7 +80,10 @@ extension Administration {
     private func check(tenant: String?) throws(AdministrationError) {
         guard let tenant, !tenants.contains(tenant) else { return }
         let guess = Spelling.nearest(to: tenant, among: tenants).map { "; did you mean '\($0)'?" } ?? ""
-        throw .refused(check: "tenant", detail: "the users file has no tenant '\(tenant.prefix(63))'\(guess)")
+        throw .refused(
+            check: "tenant",
+            detail: "no user, listener or gateway key of \(nodeSettings.name) has tenant '\(tenant.prefix(63))'\(guess)"
+        )
     }
 }
 

@@ -1,4 +1,5 @@
 package import AdminServer
+import ClusterControl
 package import NodeRuntime
 package import Restarts
 package import Startup
@@ -40,6 +41,20 @@ package struct GatewayAdministration: ProcessAdministration {
 
     package func reload() async throws(AdministrationError) -> ReloadReport {
         try await running.reload(adoptedBy: gateway.adopt)
+    }
+
+    package func runDoctorCheck() async -> DoctorReport {
+        let (settings, readiness) = (running.report(), status.readiness)
+        let findings = readiness.reasons.prefix(readiness.ready ? 0 : 1).map { reason in
+            DoctorReport.Finding(
+                check: DoctorFinding.Check.service.rawValue,
+                member: nil,
+                text: "\(settings.node) does not serve (\(reason)): run 'henge doctor' on a node"
+            )
+        }
+        var report = DoctorReport(node: settings.node, settings: "of a gateway", members: [], findings: findings)
+        report.warnings = settings.warnings
+        return report
     }
 
     package func metrics() async -> String {

@@ -17,7 +17,7 @@ struct ItemClient: Sendable {
     let node: Node
     let tenant: String?
 
-    /// Returns the value for a get, and no bytes otherwise. A flush affects this client's tenant.
+    /// Returns the value for a get, and no bytes otherwise. A flush without a tenant affects all items.
     func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
         try await withCheckedContinuation { continuation in
             // This blocks a thread. The admin port's connection limit bounds the number of such threads.

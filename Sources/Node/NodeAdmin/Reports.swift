@@ -3,6 +3,7 @@ import ClusterControl
 import ClusterCore
 package import Membership
 import PeerProtocol
+package import Settings
 
 // Converts the control plane's state to admin API reports.
 
@@ -207,5 +208,11 @@ extension MemberRecord {
     package var clientText: String {
         if client.port != 0 { return "\(client)" }
         return securedClient.map { "tls:\($0)" } ?? "-"
+    }
+
+    /// The same with the tenants' listeners, which a record lacks.
+    package func clientText(with settings: NodeSettings) -> String {
+        let tenants = settings.tenantListeners.map(\.description)
+        return ((clientText == "-" && !tenants.isEmpty ? [] : [clientText]) + tenants).joined(separator: ",")
     }
 }

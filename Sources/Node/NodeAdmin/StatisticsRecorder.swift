@@ -165,6 +165,6 @@ final class StatisticsRecorder: Sendable {
 }
 
 extension SharedState {
-    /// By number: the tenants of this node's users and of its gateways.
-    var tenantNames: [UInt32: String] { (users?.tenants ?? [:]).merging(gateways.tenants) { own, _ in own } }
+    /// By number: the tenants of this node's users, listeners and gateways.
+    var tenantNames: [UInt32: String] { clientTenants.merging(gateways.tenants) { own, _ in own } }
 }

@@ -486,8 +486,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             case .open, .secured:
                 try Socket.setNoDelay(client.descriptor)
                 try Socket.setKeepAlive(client.descriptor)
-                plane.pointee.open(connection.session)
-            case .local: plane.pointee.open(connection.session)
+                plane.pointee.open(connection.session, tenant: client.tenant)
+            case .local: plane.pointee.open(connection.session, tenant: client.tenant)
             case .administrator(let tenant): plane.pointee.open(connection.session, administrating: tenant)
             case .kept: break
             }
@@ -504,7 +504,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             connections.append(connection)
             port.open.add(client.descriptor, connection.activity)
             if sweepAt == .distantFuture { sweepAt = loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds) }
-            if case .kept(let kept) = client.origin { resume(connection, hadUsers: kept.session.hasUsers) }
+            if case .kept(let kept) = client.origin { resume(connection, from: kept.session) }
         } catch {
             plane.pointee.close(connection.session)
             Socket.close(client.descriptor)
@@ -540,8 +540,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     func restoreSession(_ state: SessionState) -> ClientSession { plane.pointee.restoreSession(state, token: 0) }
 
     /// Continues a connection of the previous process, if the present users file admits it. Its saved input raises no event.
-    private func resume(_ connection: ClientConnection, hadUsers: Bool) {
-        if hadUsers == (plane.pointee.users != nil), plane.pointee.mayStay(connection.session) {
+    private func resume(_ connection: ClientConnection, from state: SessionState) {
+        if state.mayContinue(withUsers: plane.pointee.users != nil), plane.pointee.mayStay(connection.session) {
             touch(connection)
         } else {
             close(connection)

@@ -125,20 +125,23 @@ package struct Predecessor: Sendable {
             let connection = try? ByteReader.read(state) { reader throws(MalformedBytes) in
                 try KeptConnection(&reader, descriptor: descriptor, itemBytesMax: itemBytesMax)
             }
-            if let connection, hasListener(for: descriptor, among: places) { return connection }
+            if let connection, hasListener(for: descriptor, of: connection.listenerTenant, among: places) {
+                return connection
+            }
             close(descriptor)
             return nil as KeptConnection?
         }
     }
 
-    /// Whether one of the places accepts unencrypted connections at the address that this one came to.
-    static func hasListener(for descriptor: Int32, among places: [ClientPlace]) -> Bool {
+    /// Whether one of the places accepts unencrypted connections for that tenant at the address that this one came to.
+    static func hasListener(for descriptor: Int32, of tenant: UInt32 = 0, among places: [ClientPlace]) -> Bool {
         let local = try? Socket.localEndpoint(of: descriptor)
         return places.contains { place in
+            guard place.tenant == tenant else { return false }
             switch place {
             case .secured: return false
-            case .local(let path, _): return local == nil && path == LocalListener.path(ofConnection: descriptor)
-            case .open(let endpoint):
+            case .local(let path, _, _): return local == nil && path == LocalListener.path(ofConnection: descriptor)
+            case .open(let endpoint, _):
                 guard let local, endpoint.port == local.port || endpoint.port == 0 else { return false }
                 switch (endpoint.address, local.address) {
                 case (.v4, .v4), (.v6, .v6): return endpoint.address.isUnspecified || endpoint.address == local.address

@@ -41,7 +41,7 @@ package struct DefaultPorts {
     init(predicting given: ResolvedSettings, listening: Set<UInt16>) throws(SettingsError) {
         let (ports, settings) = (given.spareDefaults?.ports ?? [], given.settings)
         let isRunning =
-            (settings.clientListen + settings.tlsListen).first.map { listening.contains($0.port) }
+            settings.clientAddresses.first.map { listening.contains($0.place.port) }
             ?? settings.unixSocket.map { access($0, F_OK) == 0 } ?? false
         let isSecond = ports.contains { listening.contains(isRunning ? $0.derived : $0.usual.port) }
         resolved = isSecond ? try given.asSecondInstance() : given

@@ -28,8 +28,8 @@ package final class Listeners: ClientListenerSource {
 
         init(_ place: ClientPlace) {
             switch place {
-            case .open(let endpoint), .secured(let endpoint): self = .tcp(endpoint)
-            case .local(let path, _): self = .unix(path: path)
+            case .open(let endpoint, _), .secured(let endpoint, _): self = .tcp(endpoint)
+            case .local(let path, _, _): self = .unix(path: path)
             }
         }
 
@@ -165,8 +165,9 @@ package final class Listeners: ClientListenerSource {
 
     private func open(_ place: ClientPlace) throws(SystemError) -> ClientListener {
         switch place {
-        case .open(let endpoint), .secured(let endpoint): return ClientListener(descriptor: try listen(on: endpoint))
-        case .local(let path, let mode):
+        case .open(let endpoint, _), .secured(let endpoint, _):
+            return ClientListener(descriptor: try listen(on: endpoint))
+        case .local(let path, let mode, _):
             let inherited = take(ListenAddress(place)).map { LocalListener(inherited: $0, path: path, mode: mode) }
             let listener = if let inherited { inherited } else { try LocalListener(path: path, mode: mode) }
             _ = use(listener.descriptor, at: ListenAddress(place))

@@ -1,6 +1,7 @@
 import ClusterCore
 import Glibc
 import HengeCommands
+import NodeRuntime
 import Reactor
 import Settings
 
@@ -10,6 +11,8 @@ struct NodeAddresses {
     private(set) var cluster: Endpoint
     private(set) var clients: [Endpoint]
     private(set) var secured: [Endpoint]
+    /// The listeners that belong to tenants.
+    private(set) var tenantPlaces: [ClientPlace] = []
 
     private static let anyV4 = IPAddress.v4(0)
     private static let anyV6 = IPAddress.v6(0, 0)
@@ -20,9 +23,19 @@ struct NodeAddresses {
         secured = try Self.listeners(settings.tlsListen)
         advertised = try Self.advertised(settings, listening: cluster.address)
         // No node could reach the default address, which is IPv4.
-        guard cluster.address == Self.anyV4, case .v6 = advertised else { return }
-        cluster = Endpoint(Self.anyV6, port: cluster.port)
-        (clients, secured) = (Self.addingV6(clients), Self.addingV6(secured))
+        if cluster.address == Self.anyV4, case .v6 = advertised {
+            cluster = Endpoint(Self.anyV6, port: cluster.port)
+            (clients, secured) = (Self.addingV6(clients), Self.addingV6(secured))
+        }
+        for listener in settings.tenantListeners {
+            let tenant = StoredKey.number(ofTenant: listener.tenant)
+            switch listener.place {
+            case .open(let place): tenantPlaces += try Self.listeners([place]).map { .open($0, tenant: tenant) }
+            case .secured(let place): tenantPlaces += try Self.listeners([place]).map { .secured($0, tenant: tenant) }
+            case .local(let path):
+                tenantPlaces.append(.local(path: path, mode: UInt32(settings.unixMode), tenant: tenant))
+            }
+        }
     }
 
     private static func addingV6(_ endpoints: [Endpoint]) -> [Endpoint] {

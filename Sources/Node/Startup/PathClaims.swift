@@ -22,6 +22,7 @@ struct PathClaims {
         }
         add(settings.adminSocket, of: "admin.socket")
         add(settings.unixSocket, of: "client.unix-socket")
+        for listener in settings.tenantListeners { add(listener.path, of: "the socket of tenant \(listener.tenant)") }
         add(settings.disk.file, of: "the disk tier's file")
         add(pidFile, of: "-P")
         for (key, path) in settings.files { add(path, of: key, isWritten: false) }

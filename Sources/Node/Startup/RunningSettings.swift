@@ -90,7 +90,8 @@ package final class RunningSettings: Sendable {
         let open = OpenPorts.warnings(
             clientPlaces,
             users: present.access.users,
-            verifiesClients: present.settings.tlsClientAuthority != nil
+            verifiesClients: present.settings.tlsClientAuthority != nil,
+            tenants: present.settings.tenantListeners.map(\.tenant)
         )
         let warnings = fileWarnings + present.keyFile.warnings(keyRing: keyRing) + open
         if !warnings.isEmpty { report.warnings = warnings }

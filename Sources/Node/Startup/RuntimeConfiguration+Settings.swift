@@ -41,7 +41,10 @@ extension RuntimeConfiguration {
         var dataPlane = DataPlaneConfiguration()
         dataPlane.itemBytesMax = settings.itemBytesMax
         dataPlane.buffers = control.replication.buffers
-        dataPlane.hasCertificates = !secured.isEmpty
+        dataPlane.hasCertificates = settings.hasTLSListener
+        for listener in settings.tenantListeners {
+            dataPlane.listenerTenants[StoredKey.number(ofTenant: listener.tenant)] = listener.tenant
+        }
         (dataPlane.listings, dataPlane.allowsFlush) = (settings.listings, !settings.disablesFlush)
         dataPlane.allowsWatch = !settings.disablesWatch
         dataPlane.readMilliseconds = settings.readTimeoutMilliseconds
@@ -70,7 +73,8 @@ extension RuntimeConfiguration {
         var configuration = RuntimeConfiguration(
             name: settings.name,
             clusterName: settings.clusterName,
-            clientPlaces: clients.map { .open($0) } + secured.map { .secured($0) } + (local.map { [$0] } ?? []),
+            clientPlaces: clients.map { .open($0) } + secured.map { .secured($0) } + (local.map { [$0] } ?? [])
+                + addresses.tenantPlaces,
             clusterListen: cluster,
             workers: settings.workers,
             shards: StoreOpener.newShardCount(settings),

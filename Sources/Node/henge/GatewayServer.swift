@@ -97,7 +97,7 @@ enum GatewayServer {
         logger.notice(
             "started",
             metadata: [
-                "cluster-name": "\(settings.clusterName)", "client": "\(configuration.own.clientText)",
+                "cluster-name": "\(settings.clusterName)", "client": "\(configuration.own.clientText(with: settings))",
                 "admin": "\(settings.adminListen)",
             ]
         )

@@ -188,7 +188,7 @@ enum Server {
         logger.notice(
             "started",
             metadata: [
-                "cluster-name": "\(settings.clusterName)", "client": "\(configuration.own.clientText)",
+                "cluster-name": "\(settings.clusterName)", "client": "\(configuration.own.clientText(with: settings))",
                 "cluster": "\(configuration.own.cluster)", "admin": "\(settings.adminListen)",
                 "id": "\(configuration.own.id)", "generation": "\(configuration.own.generation)",
                 "on-stop": "\(settings.onStop.rawValue)", "data-dir": "\(settings.dataDirectory)",

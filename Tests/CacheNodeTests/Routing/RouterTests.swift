@@ -99,7 +99,7 @@ import Testing
             }
         }
 
-        func flush() { router.flush("flush", tenant: nil, exptime: 0, &recorder, &turn) }
+        func flush() { router.flush("flush", scope: .all, exptime: 0, &recorder, &turn) }
 
         /// Delivers requests to the node and its responses back; returns the new results.
         func exchange() throws -> [String] {

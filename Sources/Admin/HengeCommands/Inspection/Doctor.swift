@@ -12,7 +12,8 @@ struct Doctor: ContextCommand {
             seeds, even if it has not joined a cluster yet. It then tests TCP between every pair of members, with \
             small and with large packets. The command changes nothing.
 
-            If clients are not served, it reports the cause and the remedy, as 'henge status' does.
+            If clients are not served, it reports the cause and the remedy, as 'henge status' does. A gateway \
+            checks only itself.
 
             Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk, a missing zone, \
             timeouts at a gateway, and the state and setup of disk tiers are only warnings, and a pending upgrade is \

@@ -13,11 +13,14 @@ package struct GatewayAccess: Hashable, Sendable {
     /// By number; nil for all.
     private let tenants: [UInt32]?
     private let rights: Rights
+    /// The key has `*`, which lets a client without a tenant flush all tenants.
+    private let flushesTenants: Bool
 
     /// - Parameter key: nil in a cluster without a key, where whoever reaches a node may do everything.
     package init(_ key: GatewayKey?) {
         tenants = key?.tenants?.map { $0.map(StoredKey.number(ofTenant:)) ?? 0 }
         rights = key?.rights ?? .all
+        flushesTenants = key != nil && tenants == nil
     }
 
     /// Returns whether the request is allowed, and removes from it what only a node may ask for.
@@ -25,6 +28,7 @@ package struct GatewayAccess: Hashable, Sendable {
         frame.answerableTo = 0
         if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
+        if frame.verb == .flush, flushesTenants { frame.flags &= ~FlushScope.sparesTenantsFlag }
         guard let tenants else { return true }
         if frame.verb == .list {
             return (try? ListingRequest(frame.value)).map { tenants.contains($0.tenant) } ?? false

@@ -480,12 +480,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Flushes all slices, on whichever nodes they are; see `FlushCoordinator.begin`.
     mutating func flush(
         _ tag: Delegate.FlushTag,
-        tenant: UInt32?,
+        scope: FlushScope,
         exptime: Int64,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        sweeps.flush(tag, tenant: tenant, exptime: exptime, coordinator.routes, &delegate, &turn)
+        sweeps.flush(tag, scope: scope, exptime: exptime, coordinator.routes, &delegate, &turn)
     }
 
     /// Fetches the next part of a listing; see `ListingCoordinator.begin`.

@@ -12,6 +12,8 @@ import MemcacheProtocol
 //       └───────── wrong ──────────┘◀── login ─────────┘
 //     offered: `default`, whose first line may be a login; then done
 //
+// A client at a tenant's listener starts in that tenant, as if it were `default`, and can log in only as one of its users.
+//
 // Password checks are slow, so they run elsewhere: the shell takes `jobs` and reports their results.
 
 /// How far a client has come with its login.
@@ -68,7 +70,14 @@ struct Authenticator: ~Copyable {
     }
 
     /// Opens the session of a new client connection.
-    func open(_ session: ClientSession, _ responder: inout Responder) {
+    ///
+    /// - Parameter tenant: that of its listener; 0 is none.
+    func open(_ session: ClientSession, tenant: UInt32, _ responder: inout Responder) {
+        guard tenant == 0 else {
+            session.storage.pointee.state.confine(to: tenant)
+            if users != nil { session.storage.pointee.state.login = .offered }
+            return responder.assignAccount(to: session)
+        }
         guard let users else { return }
         if let fallback = users.fallback {
             enter(session, as: fallback, &responder)
@@ -80,7 +89,9 @@ struct Authenticator: ~Copyable {
 
     /// Opens a session with a verified client certificate. It is logged in as the user of that name, if there is one.
     func open(_ session: ClientSession, certificate name: String, _ responder: inout Responder) {
-        guard let user = users?[name], name != Users.defaultName else { return }
+        guard let user = users?[name], name != Users.defaultName, session.storage.pointee.state.mayBecome(user) else {
+            return
+        }
         enter(session, as: Credential(user: user, password: nil), &responder)
     }
 
@@ -96,9 +107,10 @@ struct Authenticator: ~Copyable {
 
     /// Whether the current users file still admits the client. A session that still needs a login is opened again.
     func mayStay(_ session: ClientSession, _ responder: inout Responder) -> Bool {
-        guard let users else { return true }
-        if let credential = session.storage.pointee.state.credential { return users.admits(credential) }
-        if session.storage.pointee.state.login == .needed { open(session, &responder) }
+        if let credential = session.storage.pointee.state.credential { return users?.admits(credential) ?? true }
+        if session.storage.pointee.state.login == .needed {
+            open(session, tenant: session.storage.pointee.state.listenerTenant, &responder)
+        }
         return true
     }
 
@@ -161,7 +173,9 @@ struct Authenticator: ~Copyable {
     /// Delivers the result of a password check: the credential, or nil if the login is refused.
     mutating func finishLogin(_ id: UInt64, _ credential: Credential?, _ responder: inout Responder) {
         // A failed login also ends the session's previous identity.
-        guard let credential, let session = openJobs[id]?.session else {
+        guard let credential, let session = openJobs[id]?.session,
+            session.storage.pointee.state.mayBecome(credential.user)
+        else {
             responder.metrics.counts.pointee.refusedLogins += 1
             end(id, .needed, &responder.scheduler) { ErrorReplies.write(.authenticationFailure, $1, to: &$0) }
             return

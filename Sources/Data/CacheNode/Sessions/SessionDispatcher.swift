@@ -34,6 +34,7 @@ struct SessionDispatcher: ~Copyable {
     private let listings: ListingScope
     private let allowsFlush: Bool
     private let allowsWatch: Bool
+    private let hasTenantListeners: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration, refills: consuming RefillMatcher) {
         responder = Responder(worker: worker, configuration, refills: refills)
@@ -46,6 +47,7 @@ struct SessionDispatcher: ~Copyable {
         )
         statistics = StatisticsReporter(worker: worker, configuration)
         (watchers, allowsWatch) = (Watchers(worker: worker), configuration.allowsWatch)
+        hasTenantListeners = !configuration.listenerTenants.isEmpty
     }
 
     /// See `DataPlane.receive`.
@@ -494,10 +496,8 @@ struct SessionDispatcher: ~Copyable {
             session.write { format.write(.flushNotAllowed, to: &$0) }
             return
         }
-        // With tenants, a client flushes only its own tenant's items, or those without a tenant if it has none.
-        let isShared = authenticator.users?.tenants.isEmpty == false
-        let tenant = session.tenant != 0 || isShared ? session.tenant : nil
-        guard request.exptime == 0 || tenant == nil else {
+        let scope = flushScope(of: session, isDelayed: request.exptime != 0)
+        guard request.exptime == 0 || scope == .all else {
             session.write { format.write(.flushDelayNotAllowed, to: &$0) }
             return
         }
@@ -506,7 +506,15 @@ struct SessionDispatcher: ~Copyable {
             exptime = Int64(seconds)
         }
         let owed = responder.suspendFlush(format, of: session)
-        router.flush(owed, tenant: tenant, exptime: exptime, &responder, &turn)
+        router.flush(owed, scope: scope, exptime: exptime, &responder, &turn)
+    }
+
+    /// A client flushes only its own tenant's items, or those without a tenant if it has none.
+    private func flushScope(of session: ClientSession, isDelayed: Bool) -> FlushScope {
+        if session.tenant != 0 { return .tenant(session.tenant) }
+        if session.storage.pointee.state.isAdministrator { return .all }
+        if hasTenantListeners || authenticator.users?.tenants.isEmpty == false { return .tenant(0) }
+        return isDelayed ? .all : .allButTenants
     }
 
     /// Fetches the next parts of a session's key listing, once no earlier answer waits.

@@ -8,15 +8,24 @@ extension SessionState {
     private static let logins: [LoginState] = [.done, .offered, .needed]
     private static let languages: [Bool?] = [nil, false, true]
     private static let multiGets: [Request.Command] = [.get, .gets, .gat, .gats]
+    /// Precedes the tenant and the state of a confined session. Releases up to 0.5 cannot decode it, and so close the
+    /// connection instead of continuing it without its tenant.
+    private static let confinedMark: UInt8 = 0xff
 
-    /// Whether the session was opened under a users file.
-    package var hasUsers: Bool { credential != nil || login != .done }
+    /// Whether the session can continue in a process with, or without, a users file.
+    package func mayContinue(withUsers hasUsers: Bool) -> Bool {
+        isConfined ? hasUsers || credential == nil : hasUsers == (credential != nil || login != .done)
+    }
 
     /// Encodes a state from `ClientSession.exportState` of a connection without TLS.
     package func append(to buffer: inout ByteBuffer) {
         func append<Value: Equatable>(_ value: Value, of values: [Value]) {
             guard let index = values.firstIndex(of: value) else { preconditionFailure("cannot encode \(value)") }
             buffer.append(UInt8(index))
+        }
+        if isConfined {
+            buffer.append(Self.confinedMark)
+            buffer.appendInteger(tenant)
         }
         let position = parser.position
         append(position.isBinary, of: Self.languages)
@@ -44,6 +53,12 @@ extension SessionState {
         }
         self.init(itemBytesMax: itemBytesMax)
         wantsResume = true
+        if reader.remaining > 0, reader.bytes[reader.offset] == Self.confinedMark {
+            _ = try reader.integer(UInt8.self)
+            let tenant: UInt32 = try reader.integer()
+            guard tenant != 0 else { throw MalformedBytes() }
+            confine(to: tenant)
+        }
         parser.position = RequestParser.Position(
             isBinary: try read(of: Self.languages),
             swallowCount: try reader.integer(),
@@ -53,7 +68,9 @@ extension SessionState {
         let login = try read(of: Self.logins)
         let line = String(decoding: try reader.block(), as: UTF8.self)
         if !line.isEmpty {
-            guard let credential = try? Users(line).credentials.first else { throw MalformedBytes() }
+            guard let credential = try? Users(line).credentials.first, mayBecome(credential.user) else {
+                throw MalformedBytes()
+            }
             admit(credential)
         }
         self.login = login

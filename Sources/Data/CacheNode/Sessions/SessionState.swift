@@ -29,6 +29,8 @@ package struct SessionState: Sendable {
     var isAdministrator = false
     /// The number of the client's tenant; 0 is none. See `StoredKey`.
     private(set) var tenant: UInt32 = 0
+    /// The client has come to a tenant's listener, so `tenant` is not 0 and never changes.
+    private(set) var isConfined = false
     /// When a request last timed out. The requests right behind it have already waited as long.
     var gaveUpAt = Instant(nanoseconds: 0)
     /// The client has sent its unexecuted requests no earlier; zero if that is unknown. See `AbandonmentWatch`.
@@ -56,10 +58,24 @@ package struct SessionState: Sendable {
         parser.skipRest()
     }
 
+    /// The tenant of the listener that the client has come to; 0 is none.
+    package var listenerTenant: UInt32 { isConfined ? tenant : 0 }
+
+    /// Gives the client all rights in the tenant of its listener, without a login.
+    mutating func confine(to tenant: UInt32) {
+        precondition(tenant != 0, "a listener without a tenant confines no client")
+        (self.tenant, isConfined) = (tenant, true)
+        (credential, rights, isRestricted, login) = (nil, .all, false, .done)
+    }
+
+    /// Whether the client's listener allows a login as this user.
+    func mayBecome(_ user: User) -> Bool { !isConfined || user.tenant.map(StoredKey.number(ofTenant:)) == tenant }
+
     /// Logs the client in as a user.
     ///
     /// - Parameter isRevocable: false if the login does not depend on the users file.
     mutating func admit(_ credential: Credential, isRevocable: Bool = true) {
+        precondition(mayBecome(credential.user), "user \(credential.user.name) would leave tenant \(tenant)")
         self.credential = isRevocable ? credential : nil
         rights = credential.user.rights
         isRestricted = credential.user.rights != .all

@@ -131,7 +131,7 @@ final class ClientAcceptor {
                 Socket.close(descriptor)
                 continue
             }
-            assign(ArrivingClient(descriptor: descriptor, origin: origin))
+            assign(ArrivingClient(descriptor: descriptor, origin: origin, tenant: place.tenant))
         }
     }
 

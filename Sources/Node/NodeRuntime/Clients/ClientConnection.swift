@@ -56,13 +56,18 @@ final class ClientConnection: EventHandler {
     private(set) var loginTimerStart: Instant
     /// The users file does not admit the client any more: it is closed between requests.
     var mustLeave = false
-    /// Whether the users file decides about this client.
+    /// Whether a first users file disconnects this client.
     let followsUsersFile: Bool
 
     init(_ client: ArrivingClient, itemBytesMax: Int, worker: Worker) {
         descriptor = client.descriptor
         self.worker = .passUnretained(worker)
-        followsUsersFile = if case .administrator = client.origin { false } else { true }
+        followsUsersFile =
+            switch client.origin {
+            case .administrator: false
+            case .kept(let kept): kept.listenerTenant == 0
+            case .open, .secured, .local: client.tenant == 0
+            }
         switch client.origin {
         case .kept(let kept): (session, isKeepable) = (worker.restoreSession(kept.session), true)
         case .open, .local: (session, isKeepable) = (ClientSession(token: 0, itemBytesMax: itemBytesMax), true)

@@ -2,13 +2,19 @@ package import ClusterCore
 package import Reactor
 import TLS
 
-/// An address that listens for clients.
+/// An address that listens for clients, and the number of the tenant that they belong to; 0 is none.
 package enum ClientPlace: Hashable, Sendable {
     /// Unencrypted TCP.
-    case open(Endpoint)
-    case secured(Endpoint)
+    case open(Endpoint, tenant: UInt32 = 0)
+    case secured(Endpoint, tenant: UInt32 = 0)
     /// A unix socket, and the permissions of its file.
-    case local(path: String, mode: UInt32)
+    case local(path: String, mode: UInt32, tenant: UInt32 = 0)
+
+    package var tenant: UInt32 {
+        switch self {
+        case .open(_, let tenant), .secured(_, let tenant), .local(_, _, let tenant): tenant
+        }
+    }
 }
 
 /// A connection on its way from a listener to a worker.
@@ -25,6 +31,8 @@ struct ArrivingClient: Sendable {
 
     var descriptor: Int32
     var origin: Origin
+    /// The tenant of the listener that has just accepted it; 0 is none.
+    var tenant: UInt32 = 0
 }
 
 /// Supplies the listeners for clients: newly bound ones, or ones that the process has inherited.

@@ -15,6 +15,9 @@ package struct KeptConnection: Sendable {
 }
 
 extension KeptConnection {
+    /// The tenant of the listener that accepted it; 0 is none.
+    package var listenerTenant: UInt32 { session.listenerTenant }
+
     /// The `activeAt` of an encoded connection.
     package static func activeAt(of state: [UInt8]) -> Instant? {
         try? state.withUnsafeBytes { bytes in

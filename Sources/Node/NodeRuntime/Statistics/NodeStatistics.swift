@@ -104,9 +104,13 @@ extension SharedState {
         return facts
     }
 
+    /// By number: the tenants of this process's users and listeners.
+    package var clientTenants: [UInt32: String] {
+        configuration.dataPlane.listenerTenants.merging(users?.tenants ?? [:]) { own, _ in own }
+    }
+
     private func tenants() -> [(name: String, commands: CommandCounters, share: TenantShare)] {
-        guard let tenants = users?.tenants, !tenants.isEmpty else { return [] }
-        return tenants.sorted { $0.value < $1.value }.map { number, name in
+        clientTenants.sorted { $0.value < $1.value }.map { number, name in
             var commands = CommandCounters()
             for worker in workers { commands.add(worker.counters.load(tenant: number)) }
             return (name, commands, shards?.share(of: number) ?? TenantShare())

@@ -36,12 +36,12 @@ final class RuntimeStatistics: StatisticsSource {
         let limitBytes = configuration.withheldBytes > 0 ? shared.shards?.limitBytes : nil
         facts.memoryBytes = UInt64(limitBytes ?? configuration.memoryBytes)
         facts.itemBytesMax = UInt64(configuration.itemBytesMax)
-        for place in configuration.clientPlaces.reversed() {
+        for place in configuration.clientPlaces.reversed() where place.tenant == 0 {
             switch place {
-            case .open(let endpoint):
+            case .open(let endpoint, _):
                 facts.clientPort = UInt64(endpoint.port)
                 facts.clientAddress = "\(endpoint.address)"
-            case .local(let path, let mode): (facts.socketPath, facts.socketMode) = (path, mode)
+            case .local(let path, let mode, _): (facts.socketPath, facts.socketMode) = (path, mode)
             case .secured: break
             }
         }
@@ -80,6 +80,8 @@ final class RuntimeStatistics: StatisticsSource {
             )
         }
     }
+
+    func listener(of descriptor: Int32) -> Endpoint? { try? Socket.localEndpoint(of: descriptor) }
 
     func resetCounters(tenant: UInt32) {
         for worker in shared.workers { worker.post(.resetCounters(tenant: tenant)) }

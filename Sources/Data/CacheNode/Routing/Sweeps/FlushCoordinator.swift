@@ -44,8 +44,7 @@ private struct Flush<Tag> {
 
     let number: UInt64
     let requester: Requester
-    /// The tenant to flush; 0 for items without a tenant, nil for all items.
-    let tenant: UInt32?
+    let scope: FlushScope
     /// The client's time, made absolute so that all slices are flushed at the same moment.
     let exptime: Int64
     var deadline: Instant
@@ -81,7 +80,7 @@ private struct Flush<Tag> {
             queue = []
             return false
         }
-        var budget = tenant == nil ? Int.max : Self.itemsPerTurnMax
+        var budget = Self.itemsPerTurnMax
         while let next = queue.last {
             if budget <= 0 { return true }
             queue.removeLast()
@@ -109,6 +108,7 @@ private struct Flush<Tag> {
         var looked = 0
         let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
+            let tenant = scope.tenant(in: shard)
             if tenant != nil { looked = shard.itemCount(of: slice) }
             return shard.flush(slice, exptime: exptime, tenant: tenant, origin: origin, &turn)
         }
@@ -166,18 +166,16 @@ struct FlushCoordinator<Tag>: ~Copyable {
 
     /// Begins a client's flush of all slices; there must be room.
     ///
-    /// - Parameters:
-    ///   - tenant: the tenant to flush; 0 for items without a tenant, nil for all items.
-    ///   - exptime: 0 for now, or absolute Unix seconds.
+    /// - Parameter exptime: 0 for now, or absolute Unix seconds.
     mutating func begin(
         _ tag: Tag,
-        tenant: UInt32?,
+        scope: FlushScope,
         exptime: Int64,
         _ routes: borrowing RouteTable,
         _ turn: inout Turn,
         finish: Finish
     ) {
-        let flush = newFlush(.client(tag), exptime: exptime, tenant: tenant, missing: Slice.count, turn.context)
+        let flush = newFlush(.client(tag), exptime: exptime, scope: scope, missing: Slice.count, turn.context)
         flushes.append(flush)
         advance(routes, &turn, finish: finish)
     }
@@ -197,7 +195,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         var flush = newFlush(
             .node(link: link, id: frame.id),
             exptime: frame.exptime,
-            tenant: frame.key.isEmpty ? nil : StoredKey.tenant(of: frame.key),
+            scope: FlushScope(frame),
             missing: 0,
             turn.context
         )
@@ -210,7 +208,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     private mutating func newFlush(
         _ requester: Flush<Tag>.Requester,
         exptime: Int64,
-        tenant: UInt32?,
+        scope: FlushScope,
         missing: Int,
         _ context: Context
     ) -> Flush<Tag> {
@@ -218,7 +216,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         return Flush(
             number: flushCounter,
             requester: requester,
-            tenant: tenant,
+            scope: scope,
             exptime: exptime,
             deadline: context.now.instant.advanced(byMilliseconds: timeoutMilliseconds),
             slices: Array(repeating: missing > 0 ? .missing : .elsewhere, count: Slice.count),
@@ -272,14 +270,15 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 flushes[index].change(slice, to: .elsewhere)
             }
             flushes[index].inquiries.append(Flush<Tag>.Inquiry(id: id, peer: peer, slices: theirs))
-            let exptime = flushes[index].exptime
+            let (exptime, scope) = (flushes[index].exptime, flushes[index].scope)
             var prefix = ByteBuffer(capacity: 8)
-            if let tenant = flushes[index].tenant { prefix.append(StoredKey.prefix(of: tenant)) }
+            prefix.append(scope.key)
             turn.send(to: .peer(peer)) {
                 RequestFrame(
                     id: id,
                     epoch: 0,
                     verb: .flush,
+                    flags: scope.flags,
                     exptime: exptime,
                     key: prefix.bytes,
                     value: list.bytes

@@ -27,13 +27,13 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(never)
     mutating func flush(
         _ tag: Delegate.FlushTag,
-        tenant: UInt32?,
+        scope: FlushScope,
         exptime: Int64,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        flushes.begin(tag, tenant: tenant, exptime: exptime, routes, &turn) { delegate.finishFlush($0, $1) }
+        flushes.begin(tag, scope: scope, exptime: exptime, routes, &turn) { delegate.finishFlush($0, $1) }
     }
 
     /// See `ListingCoordinator.begin`.

@@ -127,7 +127,9 @@ struct StatisticsReporter {
 
     /// The members that take clients. Old clients ask for them as if they were a value.
     func answerConfiguration(_ request: Request, _ session: ClientSession, _ clients: Topology.Clients, _ now: Now) {
-        let places = session.isSecured ? clients.secured : clients.endpoints
+        var places = session.isSecured ? clients.secured : clients.endpoints
+        // The members' addresses would lead the client out of its tenant.
+        if session.storage.pointee.state.isConfined { places = listener(of: session).map { [$0] } ?? [] }
         let members = places.map { "\($0.address)|\($0.address)|\($0.port)" }.joined(separator: " ")
         let version = clients.version(at: now)
         let list = "\(version)\n\(members)"
@@ -150,6 +152,8 @@ struct StatisticsReporter {
             ResponseWriter.status(.end, to: &buffer)
         }
     }
+
+    private func listener(of session: ClientSession) -> Endpoint? { source?.listener(of: session.descriptor) }
 
     private func writeGeneral(
         _ writer: StatisticsWriter,
@@ -247,7 +251,12 @@ struct StatisticsReporter {
     }
 
     private func writeSettings(_ writer: StatisticsWriter, _ session: ClientSession, hasUsers: Bool) {
-        let facts = source?.facts() ?? ProcessFacts()
+        var facts = source?.facts() ?? ProcessFacts()
+        if session.storage.pointee.state.isConfined {
+            let own = listener(of: session)
+            (facts.clientPort, facts.clientAddress) = own.map { (UInt64($0.port), "\($0.address)") } ?? (0, "")
+            facts.socketPath = ""
+        }
         let pairs: [(String, String)] = [
             ("maxbytes", "\(facts.memoryBytes)"), ("maxconns", "\(facts.connectionsMax)"),
             ("tcpport", "\(facts.clientPort)"), ("udpport", "0"),

@@ -88,6 +88,8 @@ package protocol StatisticsSource: AnyObject, Sendable {
     func counters(worker: UInt16, tenant: UInt32, own: CommandCounters) -> CommandCounters
     /// The open connections of all workers' clients.
     func connections() -> [ConnectionFacts]
+    /// The address that a client has connected to; nil for a unix socket.
+    func listener(of descriptor: Int32) -> Endpoint?
     /// `stats reset`: every worker's counters go to zero, those of one tenant or, where that is 0, all.
     func resetCounters(tenant: UInt32)
 }
