@@ -9,7 +9,11 @@ import Testing
     private func members(_ count: UInt64, gone: Set<UInt64> = [], zones: [String] = [""]) -> [VoterCandidate] {
         (1...count).map { number in
             let zone = zones[Int(number - 1) % zones.count]
-            return VoterCandidate(id: RaftCourse.id(number), zone: zone, isGone: gone.contains(number))
+            return VoterCandidate(
+                id: RaftCourse.id(number),
+                zone: zone,
+                standing: gone.contains(number) ? .failed : .ready
+            )
         }
     }
 
@@ -33,14 +37,51 @@ import Testing
 
     @Test func `a new member does not become a voter at once`() {
         var members = members(3)
-        members[2].isSettled = false
+        members[2].standing = .joining
         #expect(VoterChoice.next(after: ids(1...1), among: members) == ids(1...1))
+    }
+
+    /// Members are numbered from 1, and the first `voters` of them vote.
+    private func next(_ voters: UInt64, _ standings: [VoterCandidate.Standing], leader: UInt64 = 1) -> [NodeID] {
+        let members = zip(ids(1...9), standings).map { VoterCandidate(id: $0, standing: $1) }
+        return VoterChoice.next(after: ids(1...voters), among: members, leader: RaftCourse.id(leader))
+    }
+
+    @Test(arguments: [VoterCandidate.Standing.relapsing, .joining, .doubtful, .unfit, .draining, .failed])
+    func `only ready members count when the voters grow`(other: VoterCandidate.Standing) {
+        #expect(next(3, [.ready, .ready, .ready, .ready, other]) == ids(1...3))
+    }
+
+    @Test func `a voter in doubt keeps its vote, and does not count when the voters grow`() {
+        #expect(next(3, [.doubtful, .ready, .ready, .ready, .ready]) == ids(1...3))
+        #expect(next(5, [.doubtful, .ready, .ready, .ready, .ready]) == ids(1...5))
+    }
+
+    @Test func `a joiner takes any vacant vote, and a relapsing member only the third`() {
+        #expect(next(5, [.failed, .ready, .ready, .ready, .ready, .joining]) == ids(2...6))
+        #expect(next(5, [.failed, .ready, .ready, .ready, .ready, .relapsing]) == ids(2...4))
+        #expect(next(3, [.failed, .ready, .ready, .relapsing]) == ids(2...4))
+    }
+
+    @Test func `three voters stay while a third member is about to be able to vote`() {
+        let members = zip(ids(2...4), [.ready, .ready, .doubtful]).map { VoterCandidate(id: $0, standing: $1) }
+        #expect(VoterChoice.next(after: ids(1...3), among: members) == ids(1...3))
+    }
+
+    @Test func `a drain does not leave three voters without a quorum`() {
+        #expect(next(3, [.ready, .draining, .failed]) == ids(1...1))
+        #expect(next(3, [.ready, .unfit, .failed]) == ids(1...3))
+        #expect(next(3, [.ready, .draining, .ready]) == ids(1...3))
+    }
+
+    @Test func `the leader stays a voter when the voters shrink`() {
+        #expect(next(5, [.failed, .ready, .ready, .ready, .ready], leader: 5).contains(RaftCourse.id(5)))
     }
 
     @Test func `zones are distinct where there are enough`() {
         let members =
             members(6, zones: ["a", "a", "b", "b", "c", "c"]).dropLast(2) + [
-                VoterCandidate(id: RaftCourse.id(9), zone: "c", isSettled: true)
+                VoterCandidate(id: RaftCourse.id(9), zone: "c")
             ]
         let voters = VoterChoice.next(after: ids(1...3), among: Array(members.dropFirst()))
         #expect(voters.count == 3 && voters.contains(RaftCourse.id(9)))
@@ -48,13 +89,13 @@ import Testing
 
     @Test func `the choice is stable while the members are unchanged`() {
         var random = Xoshiro256(seed: 4)
-        for round in 0..<500 {
+        let others: [VoterCandidate.Standing] = [.joining, .relapsing, .doubtful, .unfit, .draining, .failed]
+        for round in 0..<2000 {
             let members = (1...UInt64.random(in: 1...9, using: &random)).map { number in
                 VoterCandidate(
                     id: RaftCourse.id(number),
                     zone: ["", "a", "b", "c"].randomElement(using: &random) ?? "",
-                    isSettled: UInt64.random(in: 0...4, using: &random) > 0,
-                    isGone: UInt64.random(in: 0...4, using: &random) == 0
+                    standing: Bool.random(using: &random) ? .ready : others.randomElement(using: &random) ?? .ready
                 )
             }
             let present = members.map(\.id).filter { _ in Bool.random(using: &random) }

@@ -38,7 +38,7 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
         let record = faults(down: down, at: 10)
         for tolerance in shown { check.note(tolerance) }
         for machine in down { check.noteFailure(of: machine, zone: 0, record, at: 10 * second) }
-        let outage = ServiceCheck.Outage(text: "no lease", lacksLease: true, lacksVoters: true)
+        let outage = ServiceCheck.Outage(text: "no lease", lacksLease: true)
         return [10, 10 + seconds].compactMap {
             check.judge(outage, record, fenceDelayMilliseconds: 600, at: $0 * second)
         }.first
@@ -77,7 +77,7 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
         let shown: [ServiceCheck.Tolerance] = [
             .init(losses: 1, readyCount: 3), .init(losses: 0, readyCount: readyCount, hasAbsentMembers: true),
         ]
-        #expect(finding(after: shown, down: [0])?.knownFault == (readyCount == 3 ? .votesStayWithDeadMembers : nil))
+        #expect(finding(after: shown, down: [0]).map { $0.knownFault == nil } == (readyCount == 3 ? true : nil))
     }
 }
 

@@ -61,8 +61,8 @@ struct LeaderState: Sendable {
     }
 }
 
-// The leader's own proposals: fencing generations, recording the expiry of their leases, assigning slices that have no
-// replica, and changing the voters.
+// The leader's own proposals: fencing generations, recording the expiry of their leases, and assigning slices that have
+// no replica.
 
 extension ClusterLog {
     /// Creates or drops `leaderState` when this node gains or loses leadership.
@@ -82,7 +82,6 @@ extension ClusterLog {
     /// Proposes the entries that are due.
     mutating func lead(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
         guard let leaderState, raft.isSettledLeader, !members.isEmpty, branching.inquiry == nil else { return }
-        lookAfterVoters(now, &effects)
         guard appliedIndex >= leaderState.awaitedIndex, !mayOverlapEarlierLeases(now) else { return }
         // Each is a command of its own, since together they could be longer than a message. They are committed together,
         // which matters on slow disks.
@@ -197,7 +196,7 @@ extension ClusterLog {
         if desired.width == 0 || table.unassignedCount == 0 { return [] }
         var live = desired.owners.filter { owner in
             !table.hasEnded(owner)
-                && member(owner.node).map { $0.nodeGeneration == owner && !$0.isDown && !$0.isGone } == true
+                && member(owner.node).map { $0.nodeGeneration == owner && $0.isStaying } == true
         }
         if live.count > 1, let sick = table.quarantinedNode { live.removeAll { $0.node == sick } }
         let isLive = Set(live)
@@ -222,25 +221,5 @@ extension ClusterLog {
         let nodeGeneration = table.nodeGeneration(in: slot)
         if savedSlices.awaits(nodeGeneration.node) { return false }
         return member(nodeGeneration.node)?.isDown ?? true
-    }
-
-    // MARK: Voters
-
-    /// Replaces voters that are gone or share a zone. The change has two steps, with a lease period between them.
-    private mutating func lookAfterVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
-        let present = raft.newestVoters
-        if present.isJoint {
-            guard let committed = raft.jointCommitted else { return }
-            if leaseVoter.changeEnd(present, of: id, committed: committed, configuration.leases) <= now {
-                withRaft(now, &effects) { _ = $0.finishVoterChange(now: now, effects: &$1) }
-            }
-        } else {
-            let wanted = VoterChoice.next(after: present.current, among: candidates)
-            let followers = VoterLists(wanted + (leaderState?.followers ?? [])).current
-            if followers != raft.learners { raft.updateLearners(followers, now: now) }
-            if wanted != present.current {
-                withRaft(now, &effects) { _ = $0.changeVoters(to: wanted, now: now, effects: &$1) }
-            }
-        }
     }
 }

@@ -140,6 +140,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     package internal(set) var desired = DesiredOwners.none
     /// Nil where this node does not lead.
     var leaderState: LeaderState?
+    private var voterWatch: VoterWatch
 
     var branching: Branching
     /// Whether this node may fork the log after `branchMilliseconds` without a quorum.
@@ -216,6 +217,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             now: now
         )
         lease = ServingLease(configuration.leases)
+        voterWatch = VoterWatch(rules: configuration.raftRules)
         feed = Feed(nextPull: now)
         ping = Routine(due: now)
         look = Routine(due: now)
@@ -304,10 +306,11 @@ package struct ClusterLog: ~Copyable, Sendable {
     package var leader: NodeID? { isVoter ? raft.leader : leaderByHearsay }
 
     /// Whether the voters are the desired ones. Until then, a new cluster may not survive the loss of one node.
-    package var hasItsVoters: Bool {
-        !appliedVoters.isJoint
-            && appliedVoters.current == VoterChoice.next(after: appliedVoters.current, among: candidates)
-    }
+    package var hasItsVoters: Bool { voterWatch.isAtRest(voterView(appliedVoters)) }
+
+    package var weakestVoters: [NodeID] { voterWatch.weakestList(voterView(appliedVoters)) }
+
+    package var areVotersWell: Bool { voterWatch.areAllWell(voterView(appliedVoters)) }
 
     /// Whether this voter must stay until it is replaced, because the others have no quorum without it. False if the
     /// voters are not going to change.
@@ -315,8 +318,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         func stays(_ voter: NodeID) -> Bool {
             guard voter != id, isInContact(with: voter) else { return false }
             // A voter that has just left or stopped is still among the contacts.
-            return members.contains { $0.nodeGeneration.node == voter && !$0.isGone && !$0.isDown }
-                || !configuration.clusterRules.discountsDepartedVoters
+            return member(voter)?.isStaying == true || !configuration.clusterRules.discountsDepartedVoters
         }
         return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
     }
@@ -335,13 +337,8 @@ package struct ClusterLog: ~Copyable, Sendable {
         return end > 0 && members[end - 1].nodeGeneration.node == node ? members[end - 1] : nil
     }
 
-    /// The candidates for voters. A member that has not joined this branch of the log cannot vote in it.
-    var candidates: [VoterCandidate] {
-        members.map { member in
-            var candidate = member.candidate
-            if table.slot(of: member.nodeGeneration) == nil { candidate.isSettled = false }
-            return candidate
-        }
+    private func voterView(_ voters: VoterLists) -> VoterWatch.View {
+        VoterWatch.View(members: members, table: table, voters: voters, leader: leader, now: present)
     }
 
     /// Whether this node votes, as far as its log tells.
@@ -382,6 +379,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             lookAfterQuorum(now, &effects)
             reportSilences(now, &effects)
             lookAfterOwnGeneration(now, &effects)
+            lookAfterVoters(now, &effects)
             lead(now, &effects)
         }
         if isFed, feed.nextPull <= now { pull(now, &effects) }
@@ -527,6 +525,9 @@ package struct ClusterLog: ~Copyable, Sendable {
         leaseGiven = min(leaseGiven, now)
         renewLease()
     }
+
+    /// Sets the nodes that have left or were forgotten.
+    package mutating func note(departed: [NodeID]) { voterWatch.note(departed: departed) }
 
     /// Updates the member list, which includes this node, and the desired placement.
     package mutating func update(members: [LogMember], desired: DesiredOwners, now: Instant) {
@@ -702,6 +703,26 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
     }
 
+    // MARK: Voters
+
+    /// The leader changes the voters in two steps, with a lease period between them.
+    private mutating func lookAfterVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
+        let voters = raft.isLeader ? raft.newestVoters : appliedVoters
+        voterWatch.observe(voterView(voters), hasQuorum: quorumUntil > now)
+        guard raft.isSettledLeader, !members.isEmpty, branching.inquiry == nil else { return voterWatch.stopLeading() }
+        if let committed = raft.jointCommitted,
+            leaseVoter.changeEnd(voters, of: id, committed: committed, configuration.leases) <= now
+        {
+            withRaft(now, &effects) { _ = $0.finishVoterChange(now: now, effects: &$1) }
+        }
+        if voters.isJoint { return }
+        let plan = voterWatch.lead(voterView(voters), commitIndex: raft.commitIndex, storedIndex: raft.storedIndex)
+        let followers = VoterLists(plan.voters + plan.learners + (leaderState?.followers ?? [])).current
+        if followers != raft.learners { raft.updateLearners(followers, now: now) }
+        if plan.voters == voters.current { return }
+        withRaft(now, &effects) { _ = $0.changeVoters(to: plan.voters, now: now, effects: &$1) }
+    }
+
     // MARK: Leases
 
     private mutating func pingVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
@@ -750,7 +771,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private mutating func namedVoters(_ now: Instant) -> VoterLists {
         let voters = raft.newestVoters
         guard let foundingUntil else { return voters }
-        let wanted = VoterChoice.next(after: voters.current, among: members.map(\.candidate))
+        let wanted = voterWatch.expected(voterView(voters))
         if !voters.isJoint, wanted != voters.current, now < foundingUntil {
             return VoterLists(voters.current, next: wanted)
         }

@@ -7,29 +7,38 @@ package struct LogMember: Hashable, Sendable {
     package var nodeGeneration: NodeGeneration
     /// The node's failure domain; if empty, the node is a domain of its own.
     package var zone: String
-    /// Whether it has been a full member for long enough to vote.
+    /// Whether it has finished joining.
     package var isSettled: Bool
     /// Whether it is down, so that slices whose last replica it had may start empty.
     package var isDown: Bool
-    /// Whether it has been down for so long that another takes its place as a voter.
-    package var isGone: Bool
+    /// Whether it has failed a probe, and is not down yet.
+    package var isSuspect = false
+    /// Whether it has announced a stop or a restart.
+    package var isStopping = false
+    package var isDraining = false
+    /// Whether it is quarantined or cannot write the log.
+    package var isImpaired = false
 
-    package init(
-        nodeGeneration: NodeGeneration,
-        zone: String = "",
-        isSettled: Bool = true,
-        isDown: Bool = false,
-        isGone: Bool = false
-    ) {
+    package init(nodeGeneration: NodeGeneration, zone: String = "", isSettled: Bool = true, isDown: Bool = false) {
         self.nodeGeneration = nodeGeneration
         self.zone = zone
         self.isSettled = isSettled
         self.isDown = isDown
-        self.isGone = isGone
     }
 
-    var candidate: VoterCandidate {
-        VoterCandidate(id: nodeGeneration.node, zone: zone, isSettled: isSettled, isGone: isGone)
+    /// Whether it runs and is not about to end.
+    var isStaying: Bool { !isDown && !isStopping && !isDraining }
+
+    /// Whether it can vote, as far as gossip and its reports tell.
+    var standing: VoterCandidate.Standing {
+        if isDown { return .failed }
+        if isDraining { return .draining }
+        if isStopping || isImpaired { return .unfit }
+        return isSettled ? .ready : .joining
+    }
+
+    func candidate(_ standing: VoterCandidate.Standing) -> VoterCandidate {
+        VoterCandidate(id: nodeGeneration.node, zone: zone, standing: standing)
     }
 }
 

@@ -358,7 +358,8 @@ extension MemberRecord {
         buffer.appendInteger(configurationHash)
         buffer.appendInteger(protocolVersion)
         buffer.appendInteger(memoryBytes)
-        buffer.append((sawThree ? 1 : 0) | (isDamped ? 2 : 0) | (securedClient != nil ? 4 : 0))
+        let flags: UInt8 = (sawThree ? 1 : 0) | (isDamped ? 2 : 0) | (securedClient != nil ? 4 : 0)
+        buffer.append(flags | (hasStopped ? 8 : 0) | (isReplaced ? 16 : 0))
         if let securedClient { buffer.appendEndpoint(securedClient) }
     }
 
@@ -386,6 +387,8 @@ extension MemberRecord {
         let flags: UInt8 = try reader.integer()
         sawThree = flags & 1 != 0
         isDamped = flags & 2 != 0
+        hasStopped = flags & 8 != 0
+        isReplaced = flags & 16 != 0
         securedClient = flags & 4 != 0 ? try reader.endpoint() : nil
         guard name.utf8.count <= Self.nameBytesMax, zone.utf8.count <= Self.zoneBytesMax, weight <= Self.weightMax
         else {

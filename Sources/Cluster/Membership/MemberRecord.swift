@@ -65,6 +65,11 @@ package struct MemberRecord: Hashable, Sendable {
     package var sawThree: Bool
     /// The owner came back after the others had marked it down, and stays out of the ring for a while.
     package var isDamped: Bool
+    /// The owner has announced that it is down. Set from cluster version 5 on.
+    package var hasStopped = false
+    /// A newcomer has ended the re-replication delay of this member, which is `down`. Like the liveness, it is set by others
+    /// and holds for one incarnation. Set from cluster version 5 on.
+    package var isReplaced = false
 
     package init(
         id: NodeID,
@@ -144,6 +149,9 @@ extension MemberRecord {
                 mergedLiveness = incarnation > other.incarnation ? liveness : other.liveness
             }
             result.liveness = mergedLiveness
+            result.isReplaced =
+                (isReplaced && incarnation >= other.incarnation)
+                || (other.isReplaced && other.incarnation >= incarnation)
         }
         result.sawThree = sawThree || other.sawThree
         return result
@@ -170,6 +178,7 @@ extension MemberRecord {
         var bare = self
         bare.liveness = .alive
         bare.sawThree = false
+        bare.isReplaced = false
         return bare.encoded
     }
 

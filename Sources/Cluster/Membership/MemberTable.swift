@@ -13,6 +13,8 @@ struct Peer: Sendable {
     var expires: Instant?
     /// The time at which the member went down, from this node's clock and the age that others reported.
     var lost: Instant?
+    /// For how long it had been down before `lost`. A machine that has just booted has no instant for an earlier time.
+    private var earlierMilliseconds: UInt64 = 0
     /// The time at which a down member was last probed, or notified that it is down.
     var tried: Instant?
     /// Updates that it has not acknowledged yet.
@@ -24,6 +26,42 @@ struct Peer: Sendable {
 
     init(record: MemberRecord) {
         self.record = record
+    }
+
+    /// Brings the local state in line with the record.
+    ///
+    /// - Parameter ageSeconds: for how long the member has been down, or a tombstone.
+    mutating func settle(ageSeconds: UInt32, tombstoneMilliseconds total: UInt64, now: Instant) {
+        if record.isTombstone {
+            suspicion = nil
+            pendingDown = nil
+            // A departed member need not acknowledge anything, so its queued updates are dropped.
+            outbox = nil
+            let left = max(1, total - min(total, UInt64(ageSeconds) * 1000))
+            if expires == nil { expires = now.advanced(byMilliseconds: left) }
+            return
+        }
+        expires = nil
+        switch record.liveness {
+        case .alive, .forgotten: lost = nil
+        case .suspect:
+            lost = nil
+            if suspicion == nil { suspicion = Suspicion(since: now) }
+        case .down:
+            if lost == nil { noteDown(forSeconds: ageSeconds, now: now) }
+            outbox = nil
+        }
+    }
+
+    mutating func noteDown(forSeconds seconds: UInt32, now: Instant) {
+        let age = UInt64(seconds) * 1_000_000_000
+        lost = Instant(nanoseconds: now.nanoseconds - min(age, now.nanoseconds))
+        earlierMilliseconds = (age - min(age, now.nanoseconds)) / 1_000_000
+    }
+
+    /// For how long the member has been down; 0 if it is not.
+    func downMilliseconds(now: Instant) -> UInt64 {
+        lost.map { now.milliseconds(since: $0) + earlierMilliseconds } ?? 0
     }
 
     /// Whether the member has pending work other than its expiry.

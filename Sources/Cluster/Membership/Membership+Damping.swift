@@ -165,8 +165,8 @@ extension Membership {
 
     // MARK: The ring's members
 
-    /// The members that the ring is made of, by id: those that are up or join, and are neither damped nor down for
-    /// longer than `ringAbsenceMilliseconds`. A joiner that is down has nothing to come back to.
+    /// The members that the ring is made of, by id: those that are up or join, and are not damped, replaced, or down
+    /// for longer than `ringAbsenceMilliseconds`. A joiner that is down has nothing to come back to.
     ///
     /// Damping counts only while most are not damped: a cluster that was down as a whole comes back at once.
     ///
@@ -191,8 +191,8 @@ extension Membership {
             }
             if record.liveness == .down {
                 if record.lifecycle == .joining { continue }
-                let absence = table.peers[index].lost.map { now.milliseconds(since: $0) } ?? 0
-                if absence >= configuration.ringAbsenceMilliseconds, !isKept(record.id) { continue }
+                let isOverdue = table.peers[index].downMilliseconds(now: now) >= configuration.ringAbsenceMilliseconds
+                if isOverdue || record.isReplaced, !isKept(record.id) { continue }
             }
             add(record)
         }

@@ -84,7 +84,7 @@ extension Membership {
                 startProbe(of: record.id, now: now, effects: &effects)
             }
             guard merged.incarnation == known.incarnation else { return }
-            merged.liveness = .alive
+            (merged.liveness, merged.isReplaced) = (.alive, false)
             if merged == known { return }
         }
         apply(merged, at: index, by: sender, now: now, ageSeconds: ageSeconds, effects: &effects)
@@ -178,32 +178,9 @@ extension Membership {
         }
     }
 
-    /// Brings a peer's local state in line with its record.
     private mutating func settle(_ index: Int, ageSeconds: UInt32, now: Instant) {
         let total = configuration.tombstoneMilliseconds
-        let left = max(1, total - min(total, UInt64(ageSeconds) * 1000))
-        let age = min(now.nanoseconds, UInt64(ageSeconds) * 1_000_000_000)
-        let lost = Instant(nanoseconds: now.nanoseconds - age)
-        table.edit(index) { peer in
-            if peer.record.isTombstone {
-                peer.suspicion = nil
-                peer.pendingDown = nil
-                // A departed member need not acknowledge anything, so its queued updates are dropped.
-                peer.outbox = nil
-                if peer.expires == nil { peer.expires = now.advanced(byMilliseconds: left) }
-                return
-            }
-            peer.expires = nil
-            switch peer.record.liveness {
-            case .alive, .forgotten: peer.lost = nil
-            case .suspect:
-                peer.lost = nil
-                if peer.suspicion == nil { peer.suspicion = Suspicion(since: now) }
-            case .down:
-                if peer.lost == nil { peer.lost = lost }
-                peer.outbox = nil
-            }
-        }
+        table.edit(index) { $0.settle(ageSeconds: ageSeconds, tombstoneMilliseconds: total, now: now) }
     }
 
     private mutating func evictTombstones() {

@@ -51,10 +51,15 @@ extension Membership {
 
     /// Announces a graceful stop, so that the members need not detect it. This node remains a member and comes back
     /// with its next start. Keep calling `advance` and `receive` until `hasSaidFarewell`, or for a second.
-    package mutating func announceDown(now: Instant, effects: inout [MembershipEffect]) {
+    package mutating func announceDown(
+        version: ClusterVersion = .first,
+        now: Instant,
+        effects: inout [MembershipEffect]
+    ) {
         if stage == .seeking { stage = .stopped }
         guard stage == .joined else { return }
         own.liveness = .down
+        if version >= .fifth { (own.hasStopped, own.sequence) = (true, own.sequence + 1) }
         hasChanged = true
         tell(own.id, isFarewell: true, now: now)
         stage = .leaving
@@ -68,6 +73,18 @@ extension Membership {
         case .leaving: table.pending.allSatisfy { table.peers[$0].outbox == nil }
         case .seeking, .joined: false
         }
+    }
+
+    /// Ends the re-replication delay of a `down` member at all nodes. Needs cluster version 5.
+    package mutating func markReplaced(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) {
+        guard stage == .joined, let index = table.index(of: id), table.peers[index].record.liveness == .down else {
+            return
+        }
+        var record = table.peers[index].record
+        record.isReplaced = true
+        apply(record, at: index, by: own.id, now: now, effects: &effects)
+        tell(id, now: now)
+        finish(now, effects: &effects)
     }
 
     /// Removes a `down` member at an operator's request. It no longer counts towards any majority.

@@ -644,8 +644,8 @@ package struct Membership: Sendable {
             age = UInt32(
                 clamping: (configuration.tombstoneMilliseconds - min(left, configuration.tombstoneMilliseconds)) / 1000
             )
-        } else if let lost = peer.lost {
-            age = UInt32(clamping: now.milliseconds(since: lost) / 1000)
+        } else {
+            age = UInt32(clamping: peer.downMilliseconds(now: now) / 1000)
         }
         return .record(peer.record, ageSeconds: age)
     }

@@ -16,6 +16,12 @@ package struct MembershipRules: RuleSet {
     package var tellsSuspectFirst = true
     /// A node notices that it paused, or that datagrams waited in its socket.
     package var noticesOwnPauses = true
+    /// A newcomer ends the re-replication delay for one crashed member.
+    package var newcomersReplaceCrashedMembers = true
+    /// It does not for a member that has announced its stop.
+    package var awaitsStoppedMembers = true
+    /// Nor does it during a rebalance pause.
+    package var pausePostponesReplacements = true
 
     package init() {}
 }

@@ -21,6 +21,22 @@ package struct RaftRules: RuleSet {
     /// Elections allow for sync times: a candidate asks for votes while it syncs its own, the election timeout adapts,
     /// and a leader with a slow disk resigns only for a faster voter.
     package var allowsForSlowDisks = true
+    /// A voter that is fenced and does not return loses its vote within seconds.
+    package var movesVotesOfFailedMembers = true
+    /// So does a voter that is quarantined or cannot write the log.
+    package var movesVotesOfImpairedMembers = true
+    /// A voter that may have failed does not count when the voters grow.
+    package var growsByReadyMembers = true
+    /// A failure never reduces three voters to one.
+    package var keepsThreeVoters = true
+    /// A member that is still joining can replace a voter.
+    package var joinersTakeVacantVotes = true
+    /// A member that does not catch up with the log blocks no change of the voters.
+    package var passesOverLaggingMembers = true
+    /// A member that fails repeatedly waits before it gets a vote again.
+    package var holdsBackRelapsingVoters = true
+    /// A starting node is not ready while a vote may be about to move.
+    package var readinessAwaitsVotes = true
 
     package init() {}
 }

@@ -14,6 +14,8 @@ package enum ControlEvent: Sendable {
     case leaseGained
     case leaseLost
     case ringChanged(hash: UInt64, members: Int)
+    /// A newcomer has ended the re-replication delay of a crashed member. Only the leader of the log reports it.
+    case replaced(name: String, by: String)
     /// A replica on that member was late, so writes continue without it.
     case late(name: String)
     /// This node was fenced, and rejoins with its items in a new generation.

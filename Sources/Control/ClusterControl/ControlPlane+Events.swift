@@ -105,6 +105,7 @@ extension ControlPlane {
         switch message {
         case .report(let report):
             let isNews = peers[index].report.readsReplicas != report.readsReplicas
+            if peers[index].report.hasDiskFailed != report.hasDiskFailed { tickSoon(call.now.instant) }
             peers.note(report, of: index)
             adopt(report.hold, &call)
             drains.hear(report, from: peers[index].name)

@@ -100,7 +100,11 @@ package struct ControlPlane: ~Copyable {
         self.configuration = configuration
         commonDigests = CommonSettings.digests(of: configuration.changeable)
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
-        ring = DesiredRing(rebalancePauseMilliseconds: configuration.rebalancePauseMilliseconds, now: now)
+        ring = DesiredRing(
+            rebalancePauseMilliseconds: configuration.rebalancePauseMilliseconds,
+            rules: membership.rules,
+            now: now
+        )
         lifecycle = NodeLifecycle(configuration)
         recovery = RecoveryState(memory: memory)
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
@@ -296,6 +300,7 @@ package struct ControlPlane: ~Copyable {
         sendClockLead(&call)
         if !areMembersSettled {
             refreshRing(&call)
+            publishReplacements(&call)
             refreshLogMembers(&call)
             areMembersSettled = areAllWell
         }

@@ -92,6 +92,11 @@ package final class EventLog: Sendable {
             }
         case .ringChanged(let hash, let members):
             logger.info("ring changed", metadata: ["ring": "\(hexadecimal(hash))", "members": "\(members)"])
+        case .replaced(let name, let newcomer):
+            logger.info(
+                "a new member replaces a crashed one; re-replication starts now",
+                metadata: ["member": "\(name)", "replacement": "\(newcomer)"]
+            )
         case .late(let name):
             logger.info("replica on \(name) is lagging; writes continue without it", metadata: ["member": "\(name)"])
         case .lifeEnded: logger.warning("this node was fenced; rejoining in a new generation with its local data")

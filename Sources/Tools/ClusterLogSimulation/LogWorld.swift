@@ -470,11 +470,7 @@ package final class LogWorld {
             other.awaySince.map { now.milliseconds(since: $0) >= milliseconds } ?? false
         }
         let members = nodes.map { other in
-            LogMember(
-                nodeGeneration: other.nodeGeneration,
-                isDown: isAway(other, milliseconds: 2500),
-                isGone: isAway(other, milliseconds: 5000)
-            )
+            LogMember(nodeGeneration: other.nodeGeneration, isDown: isAway(other, milliseconds: 2500))
         }
         let owners = nodes.filter { !isAway($0, milliseconds: 2500 + UInt64(node.index) * 10) }
         let width = min(ownerCount, owners.count)

@@ -19,8 +19,8 @@ extension ControlPlane {
     ///
     /// - Parameter gaveUpAt: when a worker last gave up a client's request.
     package func condition(now: Now, gaveUpAt: Instant? = nil) -> ClusterCondition {
-        let voters = log.appliedVoters
-        var condition = ClusterCondition(members: [], votes: voters.current.count)
+        let voters = log.weakestVoters
+        var condition = ClusterCondition(members: [], votes: voters.count)
         condition.hasLease = hasQuorum(now: now.instant)
         var places: [NodeSlot: Int] = [:]
         var isThere = [Bool](repeating: false, count: peers.count)

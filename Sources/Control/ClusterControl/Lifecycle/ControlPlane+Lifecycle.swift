@@ -128,11 +128,11 @@ extension ControlPlane {
         case .stopServing(let isLeaving):
             refreshLease(&call)
             endOwnGeneration(&call)
-            withMembership(&call) {
+            withMembership(&call) { [clusterVersion] in
                 if isLeaving {
                     $0.setLifecycle(.left, now: $1, effects: &$2)
                 } else {
-                    $0.announceDown(now: $1, effects: &$2)
+                    $0.announceDown(version: clusterVersion, now: $1, effects: &$2)
                 }
             }
         case .finish: call.effects.append(.finished)
@@ -169,8 +169,12 @@ extension ControlPlane {
             publisher.sliceCount(of: .none) == 0,
             replication.summary.census.primaries == publisher.sliceCount(of: Self.own)
         else { return }
-        if lifecycle.awaitReplicas(now: now.instant) < configuration.changeable.rereplicationDelayMilliseconds {
-            guard log.hasItsVoters, ring.isCurrent || !recovery.hasFormed else { return }
+        let waited = lifecycle.awaitReplicas(now: now.instant)
+        if waited < configuration.changeable.rereplicationDelayMilliseconds {
+            // The leader may hold back a member that keeps failing. A leader of release 0.5 moves votes late.
+            let areVotersEnough =
+                waited >= 5000 && log.appliedVoters.current.count >= 3 && (log.areVotersWell || clusterVersion < .fifth)
+            guard log.hasItsVoters || areVotersEnough, ring.isCurrent || !recovery.hasFormed else { return }
             let hasAll = allSlices { plane, slice in
                 if !plane.recovery.hasFormed, plane.publisher.primaries[slice] != Self.own { return true }
                 return plane.hasReplicas(slice)

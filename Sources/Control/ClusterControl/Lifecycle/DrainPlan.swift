@@ -90,7 +90,7 @@ package struct DrainPlan: Sendable {
     private static func condition(of records: [MemberRecord], _ snapshot: ClusterSnapshot) -> ClusterCondition {
         let voters = VoterChoice.next(
             after: records.filter { snapshot.voters.contains($0.name) }.map(\.id),
-            among: records.map { VoterCandidate(id: $0.id, zone: $0.zone, isGone: !$0.isLiving) }
+            among: records.map { VoterCandidate(id: $0.id, zone: $0.zone, standing: $0.isLiving ? .ready : .failed) }
         )
         let members = records.map { record in
             var member = ClusterCondition.Member(record, isVoter: voters.contains(record.id))

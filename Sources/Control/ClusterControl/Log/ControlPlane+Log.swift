@@ -82,12 +82,14 @@ extension ControlPlane {
     /// A write of the log is on disk; `number` is the one that came with it.
     package mutating func logStored(number: Int, _ call: inout ControlCall) {
         guard number == localLog.number else { return }
+        if log.hasStorageFailed { tickSoon(call.now.instant) }
         withLog(&call) { log, now, effects in log.stored(now: now, effects: &effects) }
     }
 
     /// A write of the log failed: this node does not vote until `logStored` or `logReplaced`.
     package mutating func logFailed(_ call: inout ControlCall) {
         call.effects.append(.log(.logFailed))
+        tickSoon(call.now.instant)
         withLog(&call) { log, now, effects in log.storageFailed(now: now, effects: &effects) }
     }
 
@@ -222,28 +224,14 @@ extension ControlPlane {
     /// Passes the members and the desired placement to the log, which may revoke the lease at once.
     mutating func refreshLogMembers(_ call: inout ControlCall) {
         guard membership.isJoined else { return }
-        let now = call.now.instant
-        let members = membership.members.map { record in
-            let number = peers.number(of: NodeGeneration(node: record.id, generation: record.generation))
-            let downSince = number.flatMap { peers[$0].downSince }
-            let isStopping =
-                number.map { $0 == Self.own ? lifecycle.isDeparting : peers[$0].isStopping } ?? false
-            return LogMember(
-                nodeGeneration: NodeGeneration(node: record.id, generation: record.generation),
-                zone: record.zone,
-                isSettled: record.lifecycle == .up,
-                isDown: record.liveness == .down,
-                isGone: isStopping || record.lifecycle == .draining
-                    || downSince.map {
-                        now.milliseconds(since: $0) >= configuration.changeable.rereplicationDelayMilliseconds
-                    }
-                        ?? false
-            )
+        let members = membership.members.map {
+            peers.logMember($0, isDeparting: lifecycle.isDeparting, hasDiskFailed: log.hasStorageFailed)
         }
         localLog.log.mayBranch = !isSafe
         let desired = ring.currentDesiredOwners { peers[$0].nodeGeneration }
+        localLog.log.note(departed: membership.tombstones.map(\.id))
         guard members != log.members || desired != log.desired else { return }
-        localLog.log.update(members: members, desired: desired, now: now)
+        localLog.log.update(members: members, desired: desired, now: call.now.instant)
         refreshLease(&call)
     }
 }

@@ -96,6 +96,7 @@ extension ControlPlane {
 
     mutating func refreshRing(_ call: inout ControlCall) {
         advanceRebalancePause(&call)
+        if clusterVersion >= .fifth { ring.pairNewcomers(membership, peers, localLog.log.table, recovery.memory) }
         var fresh: [RingMember] = []
         var freshNumbers: [PeerNumber] = []
         for record in ringRecords(isRebalancePaused: ring.rebalancePause.engagement != nil, call.now) {
@@ -117,6 +118,15 @@ extension ControlPlane {
         case .renumbered: useRing(&call)
         case .remade: useNewRing(&call)
         case .ordered(let order): call.effects.append(.buildRing(order))
+        }
+    }
+
+    /// The leader ends the re-replication delay of the members that newcomers have replaced.
+    mutating func publishReplacements(_ call: inout ControlCall) {
+        guard log.raft.isSettledLeader else { return }
+        for pair in ring.replacements.pairs where membership.record(of: pair.crashed)?.isReplaced == false {
+            call.effects.append(.log(.replaced(name: name(of: pair.crashed), by: name(of: pair.newcomer))))
+            withMembership(&call) { $0.markReplaced(pair.crashed, now: $1, effects: &$2) }
         }
     }
 

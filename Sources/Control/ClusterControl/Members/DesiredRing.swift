@@ -2,6 +2,7 @@ import ClusterCore
 import ClusterLog
 import HashRing
 import Membership
+import SliceTable
 
 /// The desired placement: the ring of the members, recomputed at a limited rate and subject to the rebalance pause.
 struct DesiredRing: Sendable {
@@ -25,11 +26,13 @@ struct DesiredRing: Sendable {
     /// The ring as the log reads it; nil if it must be rebuilt.
     private var cachedDesiredOwners: DesiredOwners?
     var rebalancePause: RebalancePause
+    private(set) var replacements: Replacements
     /// How often the ring was rebuilt.
     private(set) var changes: UInt64 = 0
 
-    init(rebalancePauseMilliseconds: UInt64, now: Instant) {
+    init(rebalancePauseMilliseconds: UInt64, rules: MembershipRules = .all, now: Instant) {
         pace = RingPace(now: now)
+        replacements = Replacements(rules: rules)
         rebalancePause = RebalancePause(milliseconds: rebalancePauseMilliseconds)
     }
 
@@ -102,6 +105,33 @@ struct DesiredRing: Sendable {
         if isLarge { return .ordered(order) }
         finish(order.build())
         return .remade
+    }
+
+    /// Pairs newcomers with crashed members; see `Replacements`.
+    mutating func pairNewcomers(
+        _ membership: Membership,
+        _ peers: PeerTable,
+        _ table: SliceTable,
+        _ memory: ClusterMemory
+    ) {
+        let members = membership.members.map { record in
+            let nodeGeneration = NodeGeneration(node: record.id, generation: record.generation)
+            guard contains(record.id), record.liveness != .alive || table.hasEnded(nodeGeneration) else {
+                return Replacements.Member(record, .present)
+            }
+            let isPlanned = record.hasStopped || peers.number(of: nodeGeneration).map { peers[$0].isStopping } == true
+            return Replacements.Member(record, isPlanned ? .stopped : .missing)
+        }
+        replacements.advance(members, isPaused: rebalancePause.engagement != nil) { record in
+            // A node that is joining sees all members for the first time, and so does one after a restart of all nodes.
+            guard membership.ownRecord.lifecycle != .joining,
+                memory.members?.contains(where: { $0.id == record.id }) == false
+            else { return false }
+            // It has already replaced the member whose name or address it has taken.
+            return !membership.tombstones.contains {
+                $0.liveness == .forgotten && ($0.name == record.name || $0.cluster == record.cluster)
+            }
+        }
     }
 
     mutating func finish(_ result: RingOrder.Result) {

@@ -1,4 +1,5 @@
 import ClusterCore
+import ClusterLog
 import Membership
 import PeerProtocol
 
@@ -135,6 +136,23 @@ struct PeerTable: RandomAccessCollection, Sendable {
             guard !peers[index].isGone, let record = peers[index].record else { return false }
             return !record.isTombstone && record.isCalled(name)
         }
+    }
+
+    /// A member as the cluster log sees it. The last two parameters describe this node.
+    func logMember(_ record: MemberRecord, isDeparting: Bool, hasDiskFailed: Bool) -> LogMember {
+        var member = LogMember(
+            nodeGeneration: NodeGeneration(node: record.id, generation: record.generation),
+            zone: record.zone,
+            isSettled: record.lifecycle == .up,
+            isDown: record.liveness == .down
+        )
+        member.isSuspect = record.liveness == .suspect
+        member.isDraining = record.lifecycle == .draining
+        guard let index = numbers[member.nodeGeneration].map({ Int($0.value) }) else { return member }
+        let isOwn = index == Self.ownIndex
+        member.isStopping = isOwn ? isDeparting : peers[index].isStopping
+        member.isImpaired = isQuarantined(index) || (isOwn ? hasDiskFailed : peers[index].report.hasDiskFailed)
+        return member
     }
 
     // MARK: - Membership

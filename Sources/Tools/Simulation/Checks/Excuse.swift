@@ -33,8 +33,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
 
     // Known faults of the product. Each excuse is to be removed with its fault.
-    /// A voter counts as gone only after the re-replication delay, so quick replacements leave the votes with the dead.
-    case votesStayWithDeadMembers = "known fault: replaced machines have kept their votes, and the quorum is lost"
     /// A reply to a client that has closed draws a reset, and the worker then closes the connection with its input.
     case closeDropsPipelinedDeletes = "known fault: the unread deletes of a client that timed out never ran"
     /// A copy of the delete stays in a link's send queue, and runs as a new request when the link works again.

@@ -32,8 +32,6 @@ struct Monitor {
     /// A step has begun a fault or a planned change since then.
     var isDisturbed = false
     var hasHadClockFault = false
-    /// A known fault of the product has stopped the cluster for good, so the remaining steps are skipped.
-    var isCutShort = false
     /// When the sides of a split brain were last seen apart.
     var apartAt: UInt64 = 0
     /// The cluster has settled with three members or more.
@@ -440,12 +438,11 @@ extension World {
         var last: String?
         // A cluster that may go on without a quorum has done so by then.
         let patience = time + 8_000_000_000
-        let isDone = runUnlessQuorumIsRetired(atMostMilliseconds: limit) {
+        let isDone = run(atMostMilliseconds: limit) {
             if time >= patience { repeatNeededStarts() }
             last = unrest()
             return last == nil || hasFailedOften
         }
-        if monitor.isCutShort { return }
         guard isDone, last == nil else {
             fail("NOT SETTLED after \(limit) ms: \(last ?? "")")
             describeBare()

@@ -1,4 +1,5 @@
 package import ClusterCore
+package import Membership
 package import Raft
 package import SliceTable
 
@@ -22,6 +23,10 @@ package enum Invariant: String, Sendable {
     case silentChanges = "errors during a planned change"
     case fullDrain = "A9"
     case equalRings = "A6"
+    /// The votes are with members that can vote, and do not move without need.
+    case rightVoters = "WRONG VOTERS"
+    /// An absent member leaves the ring when it is replaced, and no sooner.
+    case rightRing = "WRONG RING"
     case oneCluster = "TWO CLUSTERS"
     /// Clusters with unrelated seeds exchange no members.
     case separateClusters = "MERGED"
@@ -67,17 +72,20 @@ package struct NodeRules: Hashable, Sendable {
     package var slices: SliceRules
     package var cluster: ClusterRules
     package var raft: RaftRules
+    package var membership: MembershipRules
 
     package init(
         _ replication: ReplicationRules = .all,
         slices: SliceRules = .all,
         cluster: ClusterRules = .all,
-        raft: RaftRules = .all
+        raft: RaftRules = .all,
+        membership: MembershipRules = .all
     ) {
         self.replication = replication
         self.slices = slices
         self.cluster = cluster
         self.raft = raft
+        self.membership = membership
     }
 }
 
@@ -104,6 +112,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
+        + votes
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -59,6 +59,7 @@ extension World {
         configuration.log.rules = options.rules.slices
         var membership = MembershipConfiguration()
         membership.clusterName = Self.clusterName
+        membership.rules = options.rules.membership
         var dataPlane = DataPlaneConfiguration()
         if options.load.hasTenants { dataPlane.users = Self.users }
         if let timeout = options.load.writeTimeoutMilliseconds { dataPlane.writeMilliseconds = timeout }

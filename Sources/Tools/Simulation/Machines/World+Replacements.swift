@@ -4,15 +4,12 @@ import ClusterCore
 // Machines that an autoscaler replaces: a new one starts, an old one ends for good, and nobody runs `henge forget`.
 
 extension World {
-    /// A cluster that may go on without a quorum has done so after this time.
-    private static let quorumLossMilliseconds: UInt64 = 8000
-
     /// Fails unless the node reports that it is ready within so many milliseconds.
     func awaitReady(_ index: Int, within limit: UInt64) {
-        let isReady = runUnlessQuorumIsRetired(atMostMilliseconds: limit) {
+        let isReady = run(atMostMilliseconds: limit) {
             nodes[index].process.map { $0.control.snapshot(now: now($0)).isReady } ?? false
         }
-        if !isReady, !monitor.isCutShort { fail("NO SERVICE: \(nodes[index].name) is not ready after \(limit) ms") }
+        if !isReady { fail("NO SERVICE: \(nodes[index].name) is not ready after \(limit) ms") }
     }
 
     /// The node loses its power if it still runs, and never starts again.
@@ -23,25 +20,38 @@ extension World {
         log("\(nodes[index].name) is retired")
     }
 
-    /// Runs until `condition` holds, and returns whether it does. If retired machines have kept so many votes that the
-    /// others cannot form a quorum, that known fault ends the run.
-    func runUnlessQuorumIsRetired(atMostMilliseconds limit: UInt64, until condition: () -> Bool) -> Bool {
-        let hopeless = time + Self.quorumLossMilliseconds * 1_000_000
-        let hasEnded = run(atMostMilliseconds: limit) {
-            if condition() { return true }
-            guard time >= hopeless, isQuorumRetired else { return false }
-            log("the retired machines have kept the quorum")
-            history.use(.votesStayWithDeadMembers)
-            monitor.isCutShort = true
-            return true
+    /// Fails unless there are so many voters within `limit` milliseconds, none of them among `excluded`.
+    func awaitVoters(_ count: Int, without excluded: [Int], within limit: UInt64) {
+        let (names, start) = (excluded.map { nodes[$0].name }, time)
+        let isReached = run(atMostMilliseconds: limit) {
+            snapshots(without: excluded).allSatisfy {
+                $0.voters.count == count && !$0.voters.contains(where: names.contains)
+            }
         }
-        return hasEnded && !monitor.isCutShort
+        let voters = snapshots(without: excluded).first?.voters ?? []
+        guard isReached else {
+            return fail("WRONG VOTERS after \(limit) ms: \(voters), expected \(count) without \(names)")
+        }
+        log("the voters are \(voters) after \((time - start) / 1_000_000) ms")
     }
 
-    /// Whether nobody serves, and a member would have a quorum only with retired machines.
-    var isQuorumRetired: Bool {
-        let retired = nodes.filter(\.isRetired).map(\.id)
-        return !retired.isEmpty && !runningMembers.contains(where: isServing)
-            && runningMembers.contains { $0.hasHadLease && !$0.control.isQuorum { !retired.contains($0) } }
+    /// Runs for so many milliseconds, in which no vote may move.
+    func keepVoters(milliseconds: UInt64) {
+        func newestVoters() -> [String] { snapshots().max { $0.logIndex < $1.logIndex }?.voters ?? [] }
+        let voters = newestVoters()
+        if run(atMostMilliseconds: milliseconds, until: { newestVoters() != voters }) {
+            fail("WRONG VOTERS: \(voters) have changed to \(newestVoters())")
+        }
+    }
+
+    /// Fails unless every member's ring has so many members within `limit` milliseconds.
+    func awaitRing(_ count: Int, within limit: UInt64) {
+        if run(atMostMilliseconds: limit, until: { snapshots().allSatisfy { $0.ringSize == count } }) { return }
+        fail("WRONG RING after \(limit) ms: \(snapshots().map(\.ringSize)) members, expected \(count)")
+    }
+
+    private func snapshots(without excluded: [Int] = []) -> [ClusterSnapshot] {
+        runningMembers.filter { !$0.isPaused && !excluded.contains($0.node.index) }
+            .map { $0.control.snapshot(now: now($0)) }
     }
 }

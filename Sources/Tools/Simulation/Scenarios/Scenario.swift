@@ -36,6 +36,12 @@ package struct Scenario: Sendable {
         case awaitReady(Int, UInt64)
         /// The node loses its power if it still runs. It never starts again, and nobody runs `henge forget`.
         case retire(Int)
+        /// There are so many voters within so many milliseconds, and none of them is one of these nodes.
+        case awaitVoters(Int, UInt64, without: [Int])
+        /// For so many milliseconds no vote moves.
+        case keepVoters(UInt64)
+        /// Every ring has so many members within so many milliseconds.
+        case awaitRing(Int, UInt64)
         case flushAll
         /// Another tenant writes keys of the same names, and flushes what it has.
         case flushOther
@@ -206,6 +212,8 @@ package struct Scenario: Sendable {
     /// Switches `refusesOvertakenWrites` off, for the controls of rules whose absence it would hide.
     var takesOvertakenWrites = false
     package var finalizeDelayMilliseconds: UInt64?
+    /// Nil: that of `WorldOptions`.
+    package var rereplicationDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
     package var zones = 0
@@ -277,6 +285,7 @@ extension Scenario {
         options.hasOrderedIDs = hasOrderedIDs
         options.program = program
         options.finalizeDelayMilliseconds = finalizeDelayMilliseconds
+        if let delay = rereplicationDelayMilliseconds { options.rereplicationDelayMilliseconds = delay }
         options.partition = partition
         options.reads = reads
         options.zones = zones
@@ -298,7 +307,7 @@ extension Scenario {
         world.run(milliseconds: 2000)
         var strictErrors: UInt64?
         for step in steps {
-            guard world.failures.count < 5, !world.monitor.isCutShort else { break }
+            guard world.failures.count < 5 else { break }
             if step.effect != .none { world.monitor.isDisturbed = true }
             if step.effect == .generalFault { world.faults.noteFault(of: .everything) }
             world.watch.prepare(for: step)
@@ -312,11 +321,11 @@ extension Scenario {
             node.syncMilliseconds = 0
             node.clock.slew(thousandths: 0, at: world.time)
         }
-        if world.failures.isEmpty, !world.monitor.isCutShort {
+        if world.failures.isEmpty {
             world.startAll()
             world.settle(within: 90_000)
         }
-        if world.failures.isEmpty, !world.monitor.isCutShort {
+        if world.failures.isEmpty {
             world.run(milliseconds: 1000)
             world.awaitTierUse()
             world.stopWorkload()
@@ -391,6 +400,9 @@ extension Scenario {
                 world.fail("\(world.nodes[index].name) has not ended after \(limit) ms")
             }
         case .awaitReady(let index, let limit): world.awaitReady(index, within: limit)
+        case .awaitVoters(let count, let limit, let nodes): world.awaitVoters(count, without: nodes, within: limit)
+        case .keepVoters(let milliseconds): world.keepVoters(milliseconds: milliseconds)
+        case .awaitRing(let count, let limit): world.awaitRing(count, within: limit)
         case .retire(let index): world.retire(index)
         case .storeBatch(let count): DeleteBatch.store(count: count, in: world)
         case .deleteBatch(let timeout): DeleteBatch.send(timeoutMilliseconds: timeout, in: world)
@@ -492,7 +504,7 @@ extension Scenario {
     /// The scenarios that are run by name.
     package static let all =
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
-        + ofLargeClusters + ofSickNodes
+        + ofLargeClusters + ofSickNodes + ofVotes
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

@@ -13,7 +13,7 @@ package struct Schedule: Sendable {
     enum Option: String, CaseIterable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
-        case pipeline
+        case pipeline, fillDelay
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
@@ -59,6 +59,7 @@ package struct Schedule: Sendable {
         if scenario.program != .newest { options.append("program=\(scenario.program)") }
         if scenario.takesOvertakenWrites { options.append("takesOvertaken=true") }
         if let delay = scenario.finalizeDelayMilliseconds { options.append("finalizeDelay=\(delay)") }
+        if let delay = scenario.rereplicationDelayMilliseconds { options.append("fillDelay=\(delay)") }
         if scenario.partition != .safe { options.append("partition=\(scenario.partition)") }
         if scenario.reads != .primary { options.append("reads=\(scenario.reads)") }
         if scenario.zones != 0 { options.append("zones=\(scenario.zones)") }
@@ -146,6 +147,7 @@ package struct Schedule: Sendable {
         case .program: scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
         case .takesOvertaken: scenario.takesOvertakenWrites = try flag()
         case .finalizeDelay: scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
+        case .fillDelay: scenario.rereplicationDelayMilliseconds = try milliseconds(0...86_400_000)
         case .zones: scenario.zones = try count(0...64)
         case .gateways: scenario.gateways = try count(0...64)
         case .clients: scenario.clients = try count(0...1000)

@@ -12,6 +12,7 @@ extension Scenario.Step {
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
         case limitSavedStore
+        case awaitVoters, keepVoters, awaitRing
         case sicken, awaitQuarantine, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
@@ -48,6 +49,10 @@ extension Scenario.Step {
         case .stop(let node): "stop \(name(node))"
         case .awaitEnd(let node, let limit): "awaitEnd \(name(node)) \(limit)"
         case .awaitReady(let node, let limit): "awaitReady \(name(node)) \(limit)"
+        case .awaitVoters(let count, let limit, let nodes):
+            (["awaitVoters \(count) \(limit)"] + nodes.map(name)).joined(separator: " ")
+        case .keepVoters(let milliseconds): "keepVoters \(milliseconds)"
+        case .awaitRing(let count, let limit): "awaitRing \(count) \(limit)"
         case .retire(let node): "retire \(name(node))"
         case .storeBatch(let count): "storeBatch \(count)"
         case .deleteBatch(let timeout): "deleteBatch \(timeout)"
@@ -162,6 +167,12 @@ extension Scenario.Step {
         case .stop: self = .stop(try words.node())
         case .awaitEnd: self = .awaitEnd(try words.node(), try words.number("a time"))
         case .awaitReady: self = .awaitReady(try words.node(), try words.number("a time"))
+        case .awaitVoters:
+            let count = Int(try words.number("a number of voters", in: 1...5))
+            self = .awaitVoters(count, try words.number("a time"), without: try words.nodes())
+        case .keepVoters: self = .keepVoters(try words.number("a time"))
+        case .awaitRing:
+            self = .awaitRing(Int(try words.number("a number of nodes", in: 1...1000)), try words.number("a time"))
         case .retire: self = .retire(try words.node())
         case .storeBatch: self = .storeBatch(Int(try words.number("a number of items", in: 1...100_000)))
         case .deleteBatch: self = .deleteBatch(timeout: UInt64(try words.number("a time", in: 100...10_000)))
@@ -277,6 +288,8 @@ extension Scenario.Step {
             .loseSavedStore(let node), .backUpDisk(let node), .restoreDisk(let node), .expectRecovered(let node):
             [node]
         case .partition(let left, let right): left + right
+        case .awaitVoters(_, _, let nodes): nodes
+        case .keepVoters, .awaitRing: []
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
@@ -340,6 +353,7 @@ extension Scenario.Step {
             .setPartition, .setFenceDelay, .expectNoLease, .watchResync, .awaitVersion, .awaitReplicas,
             .awaitQuarantine, .expectLatency:
             .auxiliary
+        case .awaitVoters, .keepVoters, .awaitRing: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
             .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,

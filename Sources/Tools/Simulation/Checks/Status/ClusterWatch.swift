@@ -146,21 +146,14 @@ final class ClusterWatch {
         service.note(tolerance)
         guard service.expectsService else { return }
         let delay = world.members.map(\.fenceDelayMilliseconds).max() ?? 0
-        report(service.judge(outage(healthy, reports), faults, fenceDelayMilliseconds: delay, at: world.time))
+        report(service.judge(outage(healthy), faults, fenceDelayMilliseconds: delay, at: world.time))
     }
 
-    private func outage(_ healthy: [Process], _ reports: [Report]) -> ServiceCheck.Outage? {
+    private func outage(_ healthy: [Process]) -> ServiceCheck.Outage? {
         // A node that stops gives up its lease, and then waits for the open requests of its clients.
         let staying = healthy.filter { !$0.control.lifecycle.isDrainingClients }
         if let process = staying.first(where: { $0.hasHadLease && !world.isServing($0) }) {
-            let running = world.runningMembers.map(\.node.id)
-            let lacksVoters = reports.contains { process, condition in
-                // While the voters change, both lists need a quorum. Only a voter's own log has them.
-                let isVoter = condition.members.contains { $0.name == process.node.name && $0.isVoter }
-                return condition.members.count { $0.isLiving && $0.isVoter } * 2 <= condition.votes
-                    || isVoter && !process.control.isQuorum(running.contains)
-            }
-            return .init(text: "\(process.node.name) has no lease", lacksLease: true, lacksVoters: lacksVoters)
+            return .init(text: "\(process.node.name) has no lease", lacksLease: true)
         }
         var isServed = [Bool](repeating: false, count: Slice.count)
         for process in world.runningMembers where faults[process.node.index] != .down {

@@ -16,8 +16,6 @@ struct ServiceCheck {
         var since: UInt64?
         /// Whether a healthy member has no lease.
         var lacksLease = false
-        /// Whether the living voters are too few for a quorum.
-        var lacksVoters = false
     }
 
     /// In ascending strength.
@@ -94,8 +92,7 @@ struct ServiceCheck {
         return Finding(
             text:
                 "SERVICE: \(outage.text) after \(waited / 1_000_000) ms, although every fault was within the tolerance"
-                + (isByReplacement ? " of a cluster with as many ready members" : " that status showed"),
-            knownFault: isByReplacement && outage.lacksVoters ? .votesStayWithDeadMembers : nil
+                + (isByReplacement ? " of a cluster with as many ready members" : " that status showed")
         )
     }
 }
