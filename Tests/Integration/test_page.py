@@ -392,12 +392,27 @@ class MadeUpPageTest(Visits):
         page.check("disk-tier")
 
     @support.long
+    def test_page_does_not_show_a_node_without_a_quorum_as_up(self) -> None:
+        page, status = self.page, self.overview["status"]
+        states = {"n1": "alive", "n2": "alive", "n3": "down", "n4": "down", "n5": "down"}
+        status["members"] = [status["members"][0] | {"name": n, "id": n, "liveness": s} for n, s in states.items()]
+        status["health"] = {"level": "down", "sentence": "no quorum: 2 of 5 nodes are reachable", "losses": 0}
+        status["ring"]["slices"] |= {"settled": 0, "unavailable": 16_384}
+        page.tell(overview=self.overview)
+        page.shows("#about", "5 nodes")
+        self.assertEqual(page.texts("td.state"), ["no quorum", "reachable", "down", "down", "down"])
+        self.assertEqual(page.texts("#nodes td.state + td"), ["–"] * 5)
+        self.assertNotIn("%", page.run("return document.getElementById('ring').getAttribute('aria-label')"))
+        page.check("no-quorum")
+
+    @support.long
     def test_page_shows_gaps_and_a_moment_in_all_charts(self) -> None:
         page, start = self.page, self.NOW - 3600
         samples = [
             {
                 "unixSeconds": start + 10 * step,
-                "rates": self.RATES | {"evictions": step},
+                "rates": self.RATES | {"evictions": step, "errors": step % 50},
+                "bytes": step << 20,
                 "members": 3,
                 "told": 2 if step < 60 else 3,
             }
@@ -407,14 +422,14 @@ class MadeUpPageTest(Visits):
         event = {"number": 1, "unixMilliseconds": (start + 1800) * 1000, "type": "restarted", "member": "n2"}
         page.tell(history={"samples": samples}, events={"events": [event], "changes": []})
         page.shows("#history", "Last hour")
-        self.assertEqual((page.count(".chart .partial"), page.count(".chart .whole")), (4, 8))
+        self.assertEqual((page.count(".chart .partial"), page.count(".chart .whole")), (6, 12))
         page.point_at(".chart")
         page.shows("#moment", "n2 restarted")
-        self.assertEqual(page.texts("figure strong"), ["–"] * 4)
+        self.assertEqual(page.texts("figure strong"), ["–"] * 6)
         page.point_at("h1")
         page.tab_to(".chart")
         page.type(HOME + RIGHT * 7 + LEFT)
-        self.assertEqual(page.texts("figure strong"), ["10.0k", "90.0 %", "0.5 ms", "7"])
+        self.assertEqual(page.texts("figure strong"), ["10.0k", "90.0 %", "0.5 ms", "7", "7", "7 MiB"])
         self.assertIn("only 2 of 3 nodes · no events", page.text("#moment"))
         page.check("history")
 

@@ -43,12 +43,13 @@ final class StatisticsRecorder: Sendable {
             let members = await node.members()
             let now = read(members)
             let rates = Rates(from: last.report, to: now.report, seconds: Self.seconds(from: last, to: now))
-            let sample = HistoryReport.Sample(
+            var sample = HistoryReport.Sample(
                 unixSeconds: end / 1000,
                 rates: rates,
                 members: members.count(where: \.record.isLiving)
             )
-            samples.withLock { samples in
+            sample.bytes = now.report.bytes
+            samples.withLock { [sample] samples in
                 // The clock may have been set back.
                 samples.removeAll { $0.unixSeconds >= sample.unixSeconds }
                 if samples.count == Self.samplesMax { samples.removeFirst() }

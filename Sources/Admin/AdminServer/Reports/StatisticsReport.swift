@@ -228,6 +228,8 @@ package struct HistoryReport: Codable, Hashable, Sendable {
         /// or does not respond. `rates` are then too low, and must not be shown as complete.
         package var members: Int
         package var told = 1
+        /// Bytes of memory in use at the end of the sample; nil if a node of an older release has contributed.
+        package var bytes: UInt64?
 
         package init(unixSeconds: UInt64, rates: Rates, members: Int) {
             self.unixSeconds = unixSeconds
@@ -256,6 +258,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
             let rates = Rates(sum: samples.map(\.rates)) ?? Rates()
             var sum = Sample(unixSeconds: seconds, rates: rates, members: samples.map(\.members).min() ?? 0)
             sum.told = samples.count
+            if samples.allSatisfy({ $0.bytes != nil }) { sum.bytes = samples.compactMap(\.bytes).reduce(0, &+) }
             return sum
         }
         .sorted { $0.unixSeconds < $1.unixSeconds }

@@ -33,12 +33,12 @@ function stretchView(points, interval) {
   return [svg('path.area', {d: `${line}V${HEIGHT}H${start}Z`}), svg('path.line.whole', {d: line})];
 }
 
-// `value` reads the metric from a sample's rates. `marks`, `moment` and the span are in Unix seconds.
+// `value` reads the metric from a sample. `marks`, `moment` and the span are in Unix seconds.
 export function chart({samples, value, scale, span: {start, end, interval}, marks, moment}, attributes) {
   const width = end - start;
-  const points = samples.filter(sample => value(sample.rates) !== undefined).map(sample => ({
+  const points = samples.filter(sample => value(sample) !== undefined).map(sample => ({
     x: sample.unixSeconds - start,
-    y: (HEIGHT * (1 - value(sample.rates) / scale)).toFixed(1),
+    y: (HEIGHT * (1 - value(sample) / scale)).toFixed(1),
     isPartial: isPartial(sample),
   }));
   const viewBox = `0 ${-MARGIN} ${width} ${HEIGHT + 2 * MARGIN + TICK}`;

@@ -1,13 +1,13 @@
-// Four charts of the last hour, with a cursor that selects a time.
+// Six charts of the last hour, with a cursor that selects a time.
 
 import {onDemand} from './api.js';
 import {chart, isPartial, scaleFor} from './chart.js';
 import {byId, html, on, show} from './dom.js';
 import {eventList} from './events.js';
-import {members, requests, shortName} from './members.js';
+import {members, requests, shortName, sum} from './members.js';
 import {heading, note, problem} from './parts.js';
 import {state} from './state.js';
-import {amount, clock, duration, latency, listed, minute, ratio} from './words.js';
+import {amount, bytes, clock, duration, latency, listed, minute, ratio} from './words.js';
 
 // In seconds. With less than an hour of history, the charts stretch it to their full width.
 const INTERVAL = 10, HOUR = 3600, MINUTE = 60;
@@ -16,11 +16,14 @@ const KEY_STEPS = {
 };
 const EVENTS_MAX = 8;
 
+// `value` reads a sample, or the present figures in the same form.
 const FIGURES = [
-  {title: 'Requests per second', value: requests, words: amount},
-  {title: 'Hit ratio', value: rates => rates.hitRatio, words: ratio},
-  {title: 'Latency, p99', value: rates => rates.p99, words: latency},
-  {title: 'Evictions per second', value: rates => rates.evictions, words: amount},
+  {title: 'Requests per second', value: ({rates}) => requests(rates), words: amount},
+  {title: 'Hit ratio', value: ({rates}) => rates?.hitRatio, words: ratio},
+  {title: 'Latency, p99', value: ({rates}) => rates?.p99, words: latency},
+  {title: 'Evictions per second', value: ({rates}) => rates?.evictions, words: amount},
+  {title: 'Errors per second', value: ({rates}) => rates?.errors, words: amount},
+  {title: 'Memory in use', value: sample => sample.bytes, words: bytes},
 ];
 
 const historyOfNode = onDemand('history');
@@ -44,18 +47,19 @@ function currentSpan() {
   return {start: end - length, end, interval: INTERVAL};
 }
 
-// The samples and the present rates of the cluster, or of the chosen node.
+// The samples and the present figures of the cluster, or of the chosen node.
 function source(node) {
   const {report, failure} = historyOfNode(node && !node.silent && {node: node.name}, state.samples);
-  if (!node) return {samples: state.samples, now: state.overview.total};
+  const bytesInUse = sum(members(), member => member.isAway ? 0 : member.bytes);
+  if (!node) return {samples: state.samples, now: {rates: state.overview.total, bytes: bytesInUse}};
   if (node.silent) return {samples: [], failure: `${node.name} is not responding; its history is unavailable`};
   // A single node's samples are never partial, however many members the cluster had.
-  return {samples: report?.samples.map(sample => ({...sample, members: 1})) ?? [], now: node.rates, failure};
+  return {samples: report?.samples.map(sample => ({...sample, members: 1})) ?? [], now: node, failure};
 }
 
-function figureView({title, value, words}, rates, picture) {
-  const {span, samples} = picture, scale = scaleFor(samples.map(sample => value(sample.rates)));
-  const figure = words(rates && value(rates)), when = moment ? clock(moment * 1000) : 'latest';
+function figureView({title, value, words}, shown, picture) {
+  const {span, samples} = picture, scale = scaleFor(samples.map(value));
+  const figure = words(shown && value(shown)), when = moment ? clock(moment * 1000) : 'latest';
   return html('figure',
     html('figcaption', title),
     html('p', html('strong', figure), scale && html('small', {title: 'axis maximum'}, words(scale))),
@@ -96,7 +100,7 @@ export function showHistory() {
     heading(length === HOUR ? 'Last hour' : `Last ${duration(length)}`, chooser(nodes)),
     problem(failure),
     html('div.charts',
-      FIGURES.map(one => figureView(one, moment ? pointed?.rates : now, {samples, span, marks}))),
+      FIGURES.map(one => figureView(one, moment ? pointed : now, {samples, span, marks}))),
     html('div', {id: 'moment'}, moment ? momentView(pointed) : legend(samples)));
 }
 

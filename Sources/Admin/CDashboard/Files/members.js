@@ -20,11 +20,15 @@ function colourOf(name, tone) {
   return colours.get(name);
 }
 
+// The reporting node then serves nothing, and its counts of slices are outdated.
+export const lacksQuorum = () => state.overview.status.health?.level === 'down';
+
 // Returns a short label for the state and its colour class; the normal state has no class.
-function conditionOf({lifecycle, liveness, stopped, diskFailed, diskTier, damped, weight, impairment}) {
+function conditionOf({name, lifecycle, liveness, stopped, diskFailed, diskTier, damped, weight, impairment}) {
   if (lifecycle === 'left') return ['left', 'soft'];
   if (stopped) return ['stopped, expected back', 'busy'];
   if (liveness !== 'alive') return [liveness, liveness === 'down' ? 'bad' : 'warn'];
+  if (lacksQuorum()) return name === state.overview.status.node ? ['no quorum', 'bad'] : ['reachable', 'warn'];
   if (impairment) return [`${lifecycle}, ${impairment}`, 'warn'];
   if (diskFailed) return [`${lifecycle}, disk failed`, 'warn'];
   if (['stalled', 'failing'].includes(diskTier?.state)) return [`${lifecycle}, disk ${diskTier.state}`, 'warn'];
@@ -48,7 +52,7 @@ export function members() {
       // Counts all stored slices, because a draining node hands off its primaries long before its items.
       share: member.copies / (copies || 1),
       colour: colourOf(member.name, tone),
-      look: isAway(member) ? 'hollow' : member.lifecycle === 'draining' && 'pale',
+      look: isAway(member) ? 'hollow' : (member.lifecycle === 'draining' || lacksQuorum()) && 'pale',
     };
   });
 }

@@ -2,7 +2,7 @@
 
 import {actButton} from './acts.js';
 import {byId, html, on, show} from './dom.js';
-import {members, nameTag, requests, sum} from './members.js';
+import {lacksQuorum, members, nameTag, requests, sum} from './members.js';
 import {bar, button, facts, heading, more, note, row, table} from './parts.js';
 import {may, state} from './state.js';
 import {amount, bytes, counted, duration, latency, percent, printable, ratio, whole} from './words.js';
@@ -31,7 +31,7 @@ const diskCell = ({diskTier}) =>
 
 // Narrow screens hide the `wide` and `wider` columns; a node's details show them all.
 const FIGURES = [
-  {title: 'share', cell: whilePresent(node => percent(node.share)), kind: 'wide'},
+  {title: 'share', cell: whilePresent(node => percent(lacksQuorum() ? undefined : node.share)), kind: 'wide'},
   {title: 'memory', cell: whilePresent(memoryCell), kind: 'wide left'},
   {title: 'req/s', cell: node => amount(requests(node.rates))},
   {title: 'hits', cell: node => ratio(node.rates?.hitRatio)},
@@ -63,7 +63,7 @@ const details = node => html('tr.details', {'data-id': 'details'}, html('td', {c
     ...figures().map(({title, cell}) => [title, cell(node)]),
     ['memory limit', bytes(node.memory)], ['items', whole(node.items)],
     ...diskDetails(node),
-    ['errors/s', amount(node.rates?.errors)],
+    ['errors/s', amount(node.rates?.errors)], ['round trip', latency(node.roundTripMicroseconds)],
     ['evictions/s', amount(node.rates?.evictions)], ['eviction age', duration(node.rates?.evictedAgeSeconds)],
     ['primary slices', whole(node.primaries)], ['stored slices', whole(node.copies)],
     ['weight', `${node.weight}`], ['zone', printable(node.zone)], ['client address', printable(node.client)],

@@ -3,7 +3,7 @@
 
 import {byId, show, svg} from './dom.js';
 import {foundKey} from './key.js';
-import {members, requests, shortName, sum} from './members.js';
+import {lacksQuorum, members, requests, shortName, sum} from './members.js';
 import {state} from './state.js';
 import {amount, bytes, counted, percent} from './words.js';
 
@@ -37,7 +37,7 @@ function layOut() {
 
 const stone = (from, to) => `M${point(from, OUTER)}A${OUTER} ${OUTER} 0 0 1 ${point(to, OUTER)}`
   + `L${point(to, INNER)}A${INNER} ${INNER} 0 0 0 ${point(from, INNER)}Z`;
-const describe = run => `${run.name} ${run.condition}${run.isAway ? '' : `, ${percent(run.share)}`}`;
+const describe = run => `${run.name} ${run.condition}${run.isAway || lacksQuorum() ? '' : `, ${percent(run.share)}`}`;
 
 // The gap between two nodes is wider than that between stones, so they are told apart without colours.
 function stones(run) {
