@@ -149,6 +149,22 @@ import Testing
         #expect(slow.health == Self.cluster(3).health)
     }
 
+    @Test func `forget and form are advised only where they would be accepted`() {
+        let lost = Self.lost(2, of: Self.cluster(3))
+        #expect(lost.health.advice?.contains("'henge forget n3'") == true)
+        #expect(Self.changed(lost) { $0.members[2].isNotYetDown = true }.health.advice?.contains("forget") == false)
+        let seeking = Self.changed(Self.cluster(1)) { $0.seeking = "waiting for seeds" }
+        #expect(seeking.health.advice?.contains("'henge form'") == true)
+        #expect(Self.changed(seeking) { $0.mayForceBootstrap = false }.health.advice?.contains("form") == false)
+    }
+
+    @Test(arguments: [QuorumTrouble.electing, .missing(names: ["n2", "n3"])])
+    func `a starved node reports its pauses, and advises no restart`(trouble: QuorumTrouble) {
+        let health = Self.changed(Self.stopped(by: trouble)) { $0.starvation = "this node was paused" }.health
+        #expect(health.reason?.contains("this node was paused") == true)
+        #expect(health.advice?.hasPrefix("check the CPU limit") == true)
+    }
+
     @Test func `who is missing is named in what to do`() {
         let advice = Self.lost(1, 2, of: Self.cluster(3))
         #expect(

@@ -166,10 +166,31 @@ import Testing
             lines == [
                 """
                 liveness n3 n3 is down: restart it or, if it is running, open TCP and UDP in both directions \
-                between 10.0.0.1:11212 and 10.0.0.3:11212; run 'henge forget' if it will not return
+                between 10.0.0.1:11212 and 10.0.0.3:11212; run 'henge forget n3' if it will not return
                 """
             ]
         )
+    }
+
+    @Test func `forget is not advised before the member is down`() {
+        let lines = found { $0 = CheckedMember(record: record(3)) }
+        #expect(lines.count == 1 && lines[0].contains("does not answer") && !lines[0].contains("forget"), "\(lines)")
+    }
+
+    @Test func `no firewall is blamed where a new connection passes`() {
+        let lines = found {
+            ($0.isConnected, $0.isPathOutOpen, $0.isPathBackOpen) = (false, true, true)
+            $0.reply?.isConnected = false
+        }
+        #expect(lines.count == 2 && !lines.contains { $0.contains("open TCP") }, "\(lines)")
+    }
+
+    @Test func `a long round trip is a finding, and no sign of blocked UDP or a wrong clock`() {
+        let late = member {
+            ($0.leastNanoseconds, $0.replyCount) = (700_000_000, 2)
+            ($0.hasHeardDatagram, $0.clockMilliseconds) = (false, 1300)
+        }
+        #expect(doctorCheck([late]).findings.map(\.check) == [.latency])
     }
 
     @Test func `clocks, settings, versions and keys`() {

@@ -6,7 +6,10 @@ import Testing
 
 /// n1 tests four members.
 @Suite struct PathSurveyTests {
-    private func findings(_ outcome: (_ from: String, _ to: String) -> PathSurvey.Outcome) -> [String] {
+    private func findings(
+        areAllTested: Bool = true,
+        _ outcome: (_ from: String, _ to: String) -> PathSurvey.Outcome
+    ) -> [String] {
         let peers = (1...4 as ClosedRange<UInt32>).map { number in
             Topology.Peer(
                 number: PeerNumber(number),
@@ -18,7 +21,7 @@ import Testing
         var survey = PathSurvey(own: peers[0], members: Array(peers[1...]))
         #expect(survey.warning != nil)
         while let probe = survey.next() { survey.finish(probe, outcome(probe.relay?.name ?? "n1", probe.target.name)) }
-        #expect(survey.warning == nil)
+        #expect((survey.warning == nil) == areAllTested)
         return survey.findings.map { String($0.text.prefix { $0 != ":" && $0 != ";" }) }
     }
 
@@ -35,6 +38,35 @@ import Testing
     @Test func `a link that loses large packets is named once`() {
         let found = findings { ["n2n4", "n4n2"].contains($0 + $1) ? .losesLargePackets : .passes }
         #expect(found == ["large packets are lost between n2 and n4"])
+    }
+
+    @Test func `a missing payload points to the MTU only after quick hellos`() {
+        let peer = Topology.Peer(
+            number: .none,
+            nodeGeneration: NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1),
+            name: "n1",
+            cluster: Endpoint(.v4(1), port: 1)
+        )
+        let probe = PathProbe(target: peer, relay: nil, milliseconds: 1000)
+        let outcomes = [2, 900].map { PathSurvey.Outcome(lackingPayloadOf: probe, helloMilliseconds: $0) }
+        #expect(outcomes == [.losesLargePackets, .isLate])
+    }
+
+    @Test(arguments: [PathSurvey.Outcome.isLate, .losesLargePackets, .fails])
+    func `a member that is late once or twice is not blamed on the MTU or a firewall`(first: PathSurvey.Outcome) {
+        var tested: Set<String> = []
+        let found = findings(areAllTested: false) {
+            $1 != "n3" ? .passes : tested.insert($0).inserted ? first : .isLate
+        }
+        #expect(found == ["n3 accepts TCP connections, but did not complete a test in 2 s"])
+    }
+
+    @Test func `a failure through a slow member names no path`() {
+        var tested: Set<String> = []
+        let found = findings(areAllTested: false) {
+            $0 == "n3" ? .fails : $0 + $1 == "n1n3" && tested.insert($0).inserted ? .isLate : .passes
+        }
+        #expect(found == [])
     }
 
     @Test(arguments: ["n1", "n3"])

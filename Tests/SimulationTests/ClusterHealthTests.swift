@@ -86,6 +86,23 @@ import Testing
         }
     }
 
+    @Test func `a pause during a write of the log is no slow disk`() throws {
+        let world = try cluster(3)
+        let process = try #require(world.nodes[0].process)
+        world.nodes[0].syncMilliseconds = 20
+        world.crash(2)
+        let isWriting = world.run(atMostMilliseconds: 5000) { process.lastSyncEnd > world.time }
+        try #require(isWriting)
+        world.pause(0)
+        world.run(milliseconds: 1500)
+        world.resume(0)
+        for _ in 0..<100 {
+            world.run(milliseconds: 5)
+            _ = process.control.memberViews(world.now(process))
+            try #require(process.control.condition(now: world.now(process)).diskWarnings == [])
+        }
+    }
+
     @Test func `a request that was given up counts for five seconds`() throws {
         let world = try cluster(3)
         let process = try #require(world.nodes[0].process)

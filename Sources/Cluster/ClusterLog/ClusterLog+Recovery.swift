@@ -8,7 +8,7 @@ import SliceTable
 /// Why a node has no quorum, as far as its log can tell.
 package enum LogObstacle: Hashable, Sendable {
     case forked
-    /// No quorum exists or can arise; the cluster is about to continue empty.
+    /// Most voters have lost their log, and no member can be elected; the cluster is about to continue empty.
     case lost
     /// A quorum of voters is there, or a member has one.
     case electing
@@ -178,7 +178,7 @@ extension ClusterLog {
     /// Nil if the log knows of nothing but silent voters.
     package func obstacle(now: Instant) -> LogObstacle? {
         if survey.hasFork(now: now) { return .forked }
-        if isStuck { return .lost }
+        if isStuck, !mayBranch, survey.showsLoss(of: raft, own: id) { return .lost }
         return (appliedIndex > 0 && isLed) || !survey.withQuorum(now: now).isEmpty ? .electing : nil
     }
 }

@@ -85,6 +85,18 @@ struct QuorumSurvey: Sendable {
             && answer.stamp.applied.index <= last.index
     }
 
+    /// Whether no member can win an election, and the voters that still have this log are no quorum.
+    ///
+    /// That this node cannot win shows nothing, because it may be no voter or merely behind. Silence is no evidence either,
+    /// so an old answer counts.
+    func showsLoss(of raft: borrowing Raft, own: NodeID) -> Bool {
+        let (voters, isIntact) = (raft.newestVoters, !raft.isCatchingUp)
+        guard stuckSince != nil, !voters.current.isEmpty else { return false }
+        return !voters.isQuorum { voter in
+            voter == own ? isIntact : answers[voter].map { $0.isSameLog && $0.stamp.isIntact } ?? false
+        }
+    }
+
     /// Whether this node is to continue the cluster now.
     ///
     /// - Parameters:

@@ -23,6 +23,7 @@ struct Peer: Sendable {
     var isInside = false
     /// The last pull from it, and both hashes at that time, mixed.
     var pulled: (at: Instant, difference: UInt64)?
+    var roundTrips = RoundTrips()
 
     init(record: MemberRecord) {
         self.record = record

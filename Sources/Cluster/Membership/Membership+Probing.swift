@@ -5,6 +5,7 @@ struct Probe: Sendable {
     var subject: NodeID
     var generation: UInt64
     var sequence: UInt32
+    var sentAt: Instant
     /// When the indirect probes start; nil once they have.
     var indirectAt: Instant?
     var endsAt: Instant
@@ -18,6 +19,16 @@ struct Probe: Sendable {
     /// The time at which the probe counts as failed.
     var failsAt: Instant { readBy ?? endsAt }
     var next: Instant { min(indirectAt ?? failsAt, failsAt) }
+
+    /// Extends a probe that ends, once, if the answer may be among what this node has yet to read: the last datagram that
+    /// it read was old, and arrived before the probe's end. Returns whether it was extended.
+    mutating func wait(for oldInbox: (ageNanoseconds: UInt64, readAt: Instant)?, now: Instant) -> Bool {
+        guard let (age, readAt) = oldInbox, readBy == nil, now.nanoseconds(since: readAt) <= age,
+            readAt.nanoseconds(since: endsAt) < age, endsAt.advanced(byNanoseconds: age) > now
+        else { return false }
+        readBy = endsAt.advanced(byNanoseconds: age)
+        return true
+    }
 }
 
 /// A ping on behalf of another member.
@@ -27,6 +38,7 @@ struct Relay: Sendable {
     var requesterSequence: UInt32
     var subject: NodeID
     var sequence: UInt32
+    var sentAt: Instant
     /// When to send the requester a `nack`; nil once it is sent.
     var nackAt: Instant?
     var endsAt: Instant
@@ -88,6 +100,7 @@ extension Membership {
             subject: id,
             generation: peer.record.generation,
             sequence: makeSequence(),
+            sentAt: now,
             indirectAt: now.advanced(byMilliseconds: configuration.directTimeoutMilliseconds * stretch),
             endsAt: now.advanced(byMilliseconds: configuration.probeEndMilliseconds * stretch)
         )
@@ -153,9 +166,12 @@ extension Membership {
         if let index = probes.firstIndex(where: { $0.sequence == sequence && $0.subject == id }) {
             if probes[index].endsAt > arrived { health = max(0, health - 1) }
             if answering?.isStreamed == true { statistics.probesRescued &+= 1 }
-            probes.remove(at: index)
+            let probe = probes.remove(at: index)
+            // Together with the indirect probes, the ping was repeated over TCP.
+            if answering?.isStreamed != true || probe.indirectAt != nil { noteRoundTrip(to: id, since: probe.sentAt) }
         } else if let index = relays.firstIndex(where: { $0.sequence == sequence && $0.subject == id }) {
             let relay = relays.remove(at: index)
+            noteRoundTrip(to: id, since: relay.sentAt)
             send(
                 .indirectAck(sequence: relay.requesterSequence),
                 to: relay.requesterEndpoint,
@@ -163,6 +179,16 @@ extension Membership {
                 effects: &effects
             )
         }
+    }
+
+    private mutating func noteRoundTrip(to id: NodeID, since sentAt: Instant) {
+        let nanoseconds = arrived.nanoseconds(since: sentAt)
+        if let index = table.index(of: id) { table.edit(index) { $0.roundTrips.note(nanoseconds: nanoseconds) } }
+    }
+
+    /// Nil unless that is another member, and not down.
+    package func roundTrips(to id: NodeID) -> RoundTrips? {
+        table[id].flatMap { $0.record.isLiving ? $0.roundTrips : nil }
     }
 
     mutating func indirectlyAcknowledge(_ sequence: UInt32, by helper: NodeID) {
@@ -176,7 +202,7 @@ extension Membership {
 
     mutating func advanceProbes(to now: Instant, effects: inout [MembershipEffect]) {
         for index in probes.indices.reversed() where probes[index].failsAt <= now {
-            guard !waitForInbox(index, now: now) else { continue }
+            guard !probes[index].wait(for: oldInbox, now: now) else { continue }
             let probe = probes.remove(at: index)
             fail(probe, now: now, effects: &effects)
         }
@@ -191,20 +217,6 @@ extension Membership {
             nextDownProbe = now.advanced(byMilliseconds: jittered(configuration.downProbeIntervalMilliseconds))
             probeDownMember(now, effects: &effects)
         }
-    }
-
-    /// Whether a probe that ends must wait, once, since the answer may be among what this node has yet to read: the last
-    /// datagram that it read was old, and arrived before the probe's end.
-    private mutating func waitForInbox(_ index: Int, now: Instant) -> Bool {
-        guard let oldInbox, probes[index].readBy == nil,
-            now.nanoseconds(since: oldInbox.readAt) <= oldInbox.ageNanoseconds
-        else { return false }
-        let endsAt = probes[index].endsAt
-        guard oldInbox.readAt.nanoseconds(since: endsAt) < oldInbox.ageNanoseconds else { return false }
-        let readBy = endsAt.advanced(byNanoseconds: oldInbox.ageNanoseconds)
-        guard readBy > now else { return false }
-        probes[index].readBy = readBy
-        return true
     }
 
     private mutating func fail(_ probe: Probe, now: Instant, effects: inout [MembershipEffect]) {
@@ -292,6 +304,7 @@ extension Membership {
             requesterSequence: sequence,
             subject: subject,
             sequence: makeSequence(),
+            sentAt: now,
             nackAt: now.advanced(byMilliseconds: max(1, left * configuration.nackPercent / 100)),
             endsAt: now.advanced(byMilliseconds: max(2, left * UInt64(configuration.healthMax + 1)))
         )

@@ -67,6 +67,8 @@ package enum MembershipEvent: Hashable, Sendable {
     case drainEnded(name: String, task: String, result: String)
     /// A member has begun or ceased to be sick, quarantined or reached through a relay.
     case impairment(Kind, name: String, evidence: String?)
+    /// Absent members have left the ring, and the others must evict about that share of the items to copy their slices.
+    case evicting(absent: String, percent: Int)
 }
 
 extension MembershipEvent {
@@ -101,6 +103,7 @@ extension MembershipEvent {
         case quarantineEnded = "quarantine-ended"
         case relayed
         case relayEnded = "relay-ended"
+        case evicting
     }
 
     package var kind: Kind {
@@ -129,6 +132,7 @@ extension MembershipEvent {
         case .drainBegan: .drainBegan
         case .drainEnded: .drainEnded
         case .impairment(let kind, _, _): kind
+        case .evicting: .evicting
         }
     }
 }

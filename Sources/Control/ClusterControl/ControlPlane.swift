@@ -48,6 +48,9 @@ package struct ControlPlane: ~Copyable {
     private(set) var journal: MembershipJournal
     /// The impairments whose start the journal has, but not their end.
     private var notedImpairments: [Impairment] = []
+    /// Renewed at the interval of the reports.
+    private(set) var forecast: RereplicationForecast?
+    private(set) var pauses: OwnPauses
     /// The digests of `configuration.changeable`.
     private(set) var commonDigests: [UInt16]?
     /// For the slices that a starting node waits for.
@@ -154,6 +157,7 @@ package struct ControlPlane: ~Copyable {
         random = Xoshiro256(seed: randomSeed ^ 0x636f_6e74_726f_6c00)
         peers = PeerTable(own: own, workers: configuration.workers, now: now)
         startedAt = now
+        pauses = OwnPauses(now: now)
         reporting = Routine(due: now)
         ticking = Routine(due: now)
         nextSeekingNote = now.advanced(byMilliseconds: 1000)
@@ -200,6 +204,7 @@ package struct ControlPlane: ~Copyable {
     /// Sets the time of the next call from a reading of the monotonic clock and the wall clock. The shell calls this before
     /// every other call, and in every event-loop iteration.
     package mutating func readClocks(_ reading: Now, _ call: inout ControlCall) {
+        pauses.noteCall(due: ticking.due, now: reading.instant)
         carryOut(clock.read(reading, leaseUntil: leaseUntil, rules: configuration.rules), &call)
         if !replication.isClockHeld, let seconds = clock.takeSettledStep() {
             call.send(.discardItems(expiringFrom: seconds))
@@ -250,7 +255,7 @@ package struct ControlPlane: ~Copyable {
         if reporting.mayRun(at: call.now.instant) {
             reporting.repeats(after: configuration.reportMilliseconds, from: call.now.instant)
             reportIfDue(&call.turn)
-            noteImpairments(&call)
+            noteHealthEvents(&call)
         }
         if let checker = requests.checker, checker.nextRound <= call.now.instant { advanceDoctorCheck(&call) }
         if ticking.mayRun(at: call.now.instant) {
@@ -266,10 +271,12 @@ package struct ControlPlane: ~Copyable {
         publishIfDue(&call)
     }
 
-    private mutating func noteImpairments(_ call: inout ControlCall) {
+    private mutating func noteHealthEvents(_ call: inout ControlCall) {
         let present = impairments(now: call.now.instant)
         for event in Impairment.events(from: notedImpairments, to: present) { note(event, &call) }
         notedImpairments = present
+        if let event = forecast?.event(ring, peers) { note(event, &call) }
+        forecast = RereplicationForecast(ring, peers, replicas: replicas)
     }
 
     /// Clients may wait for each step of a stop, and few nodes stop at a time.
@@ -323,7 +330,7 @@ package struct ControlPlane: ~Copyable {
     private mutating func noteSeeking(_ call: inout ControlCall) {
         guard nextSeekingNote <= call.now.instant, case .seeking(let seeking) = membership.phase else { return }
         nextSeekingNote = call.now.instant.advanced(byMilliseconds: 10_000)
-        call.effects.append(.log(.seeking(Self.text(of: seeking))))
+        call.effects.append(.log(.seeking(seeking.text)))
     }
 
     // MARK: - The replication plane

@@ -197,6 +197,11 @@ package final class EventLog: Sendable {
             // Quarantines and relays are logged where they take effect.
             guard kind == .sick, let evidence else { break }
             logger.warning("\(name) is sick", metadata: ["member": "\(name)", "evidence": "\(evidence)"])
+        case .evicting(let absent, let percent):
+            logger.warning(
+                "re-replication evicts items, because the remaining nodes lack the room",
+                metadata: ["absent": "\(absent)", "estimated-percent": "\(percent)"]
+            )
         case .drainEnded(let name, let task, let result):
             logger.notice(
                 "drain of \(name) ended",

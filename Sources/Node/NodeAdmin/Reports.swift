@@ -100,6 +100,7 @@ extension MemberStatus {
             (impairment, evidence) = (found.state.rawValue, found.evidence)
         }
         if member.isExpectedBack { stopped = true }
+        roundTripMicroseconds = member.roundTripMicroseconds.map { Int(clamping: $0) }
         diskTier = member.report.diskTier.map(DiskTierStatus.init)
     }
 }
@@ -138,6 +139,8 @@ extension EventReport {
             member = name
             detail = "task \(task): \(result)"
         case .impairment(_, let name, let evidence): (member, detail) = (name, evidence)
+        case .evicting(let absent, let percent):
+            detail = "re-replicating the slices of \(absent) evicts about \(percent)% of the items"
         case .braked(let lost, let ringSize):
             detail =
                 lost.isEmpty

@@ -262,6 +262,8 @@ package struct MemberStatus: Codable, Hashable, Sendable {
     /// `sick`, `quarantined` or `relayed`, and why; both nil for a healthy member.
     package var impairment: String?
     package var evidence: String?
+    /// The shortest of the last three round trips from the answering node; nil for that node and for one that is down.
+    package var roundTripMicroseconds: Int?
 
     package init(
         name: String,

@@ -55,7 +55,8 @@ package struct DoctorReport: Codable, Hashable, Sendable {
 
     /// A problem that the check found.
     package struct Finding: Codable, Hashable, Sendable {
-        /// What was looked at: `liveness`, `tcp`, `udp`, `clock`, `settings`, `key`, `seed`, `disk`, `service`.
+        /// What was looked at: `liveness`, `tcp`, `udp`, `latency`, `clock`, `settings`, `key`, `seed`, `disk`,
+        /// `impairment`, `service`.
         @Reported package var check: String
         /// The member that it is about; nil where it is about the checking node.
         package var member: String?

@@ -8,7 +8,7 @@ struct Doctor: ContextCommand {
         abstract: "Check connectivity, clocks and settings between members, and suggest fixes.",
         discussion: """
             The contacted node runs these checks against every other member, within one second: UDP in both \
-            directions, TCP in both directions, wall-clock skew, and the settings and files that must match. It also checks its \
+            directions, TCP in both directions, round-trip times, wall-clock skew, and the settings and files that must match. It also checks its \
             seeds, even if it has not joined a cluster yet. It then tests TCP between every pair of members, with \
             small and with large packets. The command changes nothing.
 

@@ -5,7 +5,7 @@ import ArgumentParser
 struct Status: ContextCommand {
     enum Form: String, ExpressibleByArgument, CaseIterable {
         case table
-        /// With addresses, zones and weights.
+        /// With addresses, zones, weights and round-trip times.
         case wide
         case json
         /// The members, for scripts.
@@ -21,7 +21,7 @@ struct Status: ContextCommand {
             requests are delayed or fail); or 'down' (this side of the cluster serves no requests).
 
             PRIMARY is the number of slices for which a node is the primary. STORED is the number of slices it \
-            stores, as primary or as replica.
+            stores, as primary or as replica. With -o wide, RTT is the round-trip time from the contacted node.
 
             Exits with 3 if the health is 'degraded' or 'down'. If the node reports no health that this release \
             knows, exits with 3 unless the node is ready and all slices are available. Warnings and a pending upgrade \

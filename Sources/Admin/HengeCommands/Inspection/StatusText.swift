@@ -11,7 +11,7 @@ struct StatusText {
     /// Milliseconds since 1970.
     let now: UInt64
     let columns: Int
-    /// Adds addresses, zones and weights, and never truncates the table.
+    /// Adds addresses, zones, weights and round-trip times, and never truncates the table.
     var isWide = false
 
     /// The health, a line for each member, the slices and the tasks. If rows run out, members that are up are omitted.
@@ -54,9 +54,10 @@ struct StatusText {
     }
 
     private func table(_ members: [MemberStatus]) -> [Line] {
+        let hasRoundTrips = isWide && status.members.contains { $0.roundTripMicroseconds != nil }
         var table = TextTable(
             ["NODE", "STATE", "PRIMARY", "STORED", "ITEMS", "MEMORY"] + (status.hasDiskTier ? ["DISK"] : [])
-                + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : [])
+                + (isWide ? ["ADDRESS", "ADMIN", "ZONE", "WEIGHT"] : []) + (hasRoundTrips ? ["RTT"] : [])
         )
         for member in members {
             let numbers =
@@ -70,7 +71,8 @@ struct StatusText {
                 member.$weight == 0 ? "-" : member.client, member.admin, member.zone.isEmpty ? "-" : member.zone,
                 member.$weight.map(Self.weight) ?? "-",
             ]
-            table.add(row + (isWide ? places : []), Self.tint(member))
+            let roundTrip = CompactText.latency(microseconds: member.roundTripMicroseconds.map(Double.init))
+            table.add(row + (isWide ? places : []) + (hasRoundTrips ? [roundTrip] : []), Self.tint(member))
         }
         return table.lines(columns: isWide ? .max : columns)
     }

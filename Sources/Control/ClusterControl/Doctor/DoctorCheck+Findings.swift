@@ -11,6 +11,8 @@ package struct DoctorFinding: Hashable, Sendable {
         case liveness
         case tcp
         case udp
+        /// Round trips take far longer than they should.
+        case latency
         case clock
         case settings
         case key
@@ -56,14 +58,19 @@ extension DoctorCheck {
     package func udpOut(_ member: CheckedMember) -> CheckedReachability {
         guard usesDatagrams, member.reply?.usesDatagrams != false else { return .unused }
         if member.hasHeardDatagram { return .passes }
-        return member.reply == nil ? .unknown : .fails
+        return hasAnsweredEarly(member) ? .fails : .unknown
     }
 
     /// UDP from the member. Unless it was told over TCP to send some, its silence says nothing.
     package func udpBack(_ member: CheckedMember) -> CheckedReachability {
         guard usesDatagrams, member.reply?.usesDatagrams != false else { return .unused }
         if member.isHeardByDatagram { return .passes }
-        return member.reply == nil ? .unknown : .fails
+        return hasAnsweredEarly(member) ? .fails : .unknown
+    }
+
+    /// Whether the member has answered over TCP so quickly that its datagrams have had the time to arrive too.
+    private func hasAnsweredEarly(_ member: CheckedMember) -> Bool {
+        member.reply != nil && (member.roundTripMicroseconds ?? 0) / 1000 <= waitedMilliseconds / 2
     }
 
     /// Whether the member's common settings equal this node's; nil if it has not reported them.
@@ -112,7 +119,7 @@ extension DoctorCheck {
                 )
             }
         }
-        found += pathFindings
+        found += pathFindings + latencyFindings
         for member in condition?.members ?? [] where member.isLiving && member.hasDiskFailed {
             let text = """
                 \(member.name) cannot write the cluster log and does not vote: repair the disk or free space; no \
@@ -125,6 +132,16 @@ extension DoctorCheck {
             found.append(DoctorFinding(check: .impairment, member: impairment.member, text: impairment.warning))
         }
         return (outage(beside: found).map { [$0] } ?? []) + found
+    }
+
+    private var latencyFindings: [DoctorFinding] {
+        let samples = members.compactMap { member in
+            member.roundTripMicroseconds.map {
+                SlowMembers.Sample(record: member.record, microseconds: $0, isSteady: member.replyCount > 1)
+            }
+        }
+        guard let slow = SlowMembers(samples, own: own, impairments: condition?.impairments ?? []) else { return [] }
+        return [DoctorFinding(check: .latency, member: slow.names.first, text: slow.warning)]
     }
 
     /// Why clients are not served; nil if they are, or if another finding already gives the cause and the remedy.
@@ -148,12 +165,12 @@ extension DoctorCheck {
         if let delay = seeking?.delay {
             note("\(own.name) is not part of a cluster: \(delay)")
         } else if let seeking {
+            let form = ", or force bootstrap with 'henge form' if most are permanently lost"
             note(
                 seeking.majority > 0
                     ? """
                     \(own.name) is not part of a cluster: \(seeking.agreeing) of the \(seeking.majority) seeds \
-                    needed to bootstrap agree; start the other seeds, or force bootstrap with 'henge form' if \
-                    most are permanently lost
+                    needed to bootstrap agree; start the other seeds\(condition?.mayForceBootstrap == false ? "" : form)
                     """
                     : "\(own.name) is not part of a cluster, and neither are its seeds: start them, or correct --seeds"
             )
@@ -173,7 +190,7 @@ extension DoctorCheck {
                 }
             case .joined(let name):
                 if seeking == nil, !names.contains(name), seed.endpoint.map({ !known.contains($0) }) ?? false {
-                    note("seed \(place) is not a member: start a node there, or correct --seeds")
+                    note("seed \(place) last answered as \(name), which is not a member: correct --seeds")
                 }
             case .silent:
                 if seeking != nil {
@@ -207,8 +224,9 @@ extension DoctorCheck {
         if record.liveness == .down || (isSilent && !member.isConnected) {
             let state = record.liveness == .down ? "is down" : "does not answer"
             if isSilent {
-                // Without a quorum, forgetting is refused.
-                let otherwise = condition?.hasLease == false ? "" : "; run 'henge forget' if it will not return"
+                // Forgetting is refused without a quorum, and until the member is down.
+                let mayForget = record.liveness == .down && condition?.hasLease != false
+                let otherwise = mayForget ? "; run 'henge forget \(record.name)' if it will not return" : ""
                 note(
                     .liveness,
                     """
@@ -222,18 +240,23 @@ extension DoctorCheck {
         }
         // `pathFindings` has the cause.
         if member.isPathOutBroken || member.isPathBackBroken { return }
-        if !member.isConnected {
+        let load = "check whether its process is paused or overloaded"
+        if member.isPathOutOpen, member.tcpOut == .fails {
+            note(.tcp, "accepts new TCP connections, but does not answer on all those of \(own.name): \(load)")
+        } else if !member.isConnected {
             note(.tcp, "is unreachable over TCP: open TCP \(Self.way(own, record))")
         } else if member.reply == nil {
             note(
                 .tcp,
                 """
-                has not answered over TCP within \(waitedMilliseconds) ms, although the connection is open: check \
-                whether its process is paused, or open TCP in both directions between \(both)
+                has not answered over TCP within \(waitedMilliseconds) ms, although the connection is open: \(load), \
+                or open TCP in both directions between \(both)
                 """
             )
         }
-        if member.tcpBack == .fails {
+        if member.isPathBackOpen, member.tcpBack == .fails {
+            note(.tcp, "can reach \(own.name) over TCP, but lacks some of its connections: \(load)")
+        } else if member.tcpBack == .fails {
             note(.tcp, "cannot reach \(own.name) over TCP: open TCP \(Self.way(record, own))")
         }
     }
@@ -271,7 +294,9 @@ extension DoctorCheck {
     }
 
     private func noteClock(of member: CheckedMember, _ found: inout [DoctorFinding]) {
-        guard let distance = member.clockMilliseconds, distance.magnitude > clockDistanceMax else { return }
+        // The member may have read its clock at any moment of the round trip.
+        let error = (member.roundTripMicroseconds ?? 0) / 2000
+        guard let distance = member.clockMilliseconds, distance.magnitude > clockDistanceMax + error else { return }
         let seconds = "\(distance.magnitude / 1000).\(distance.magnitude % 1000 / 100) s"
         found.append(
             DoctorFinding(

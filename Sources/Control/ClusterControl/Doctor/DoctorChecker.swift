@@ -31,18 +31,27 @@ package struct CheckedMember: Hashable, Sendable {
     /// A `PathSurvey` has found the direct path to it broken, or the one back. Connections may work through a relay.
     var isPathOutBroken = false
     var isPathBackBroken = false
+    /// The survey has passed on that path, so no firewall is in the way.
+    var isPathOutOpen = false
+    var isPathBackOpen = false
 
     /// The shortest round trip over TCP, in nanoseconds.
-    fileprivate var leastNanoseconds = UInt64.max
+    var leastNanoseconds = UInt64.max
+    var replyCount = 0
     var number = PeerNumber.none
 
     package init(record: MemberRecord) {
         self.record = record
     }
 
+    /// Nil without a reply.
+    package var roundTripMicroseconds: UInt64? { replyCount > 0 ? leastNanoseconds / 1000 : nil }
+
     /// Whether no further round can show anything; `usesDatagrams` is the checking node's.
     fileprivate func isComplete(usesDatagrams: Bool) -> Bool {
         guard let reply, isConnected, reply.isConnected else { return false }
+        // Further rounds show whether a late answer was the only one.
+        if leastNanoseconds / 1000 >= SlowMembers.nearMicrosecondsMin { return false }
         return !usesDatagrams || !reply.usesDatagrams || (isHeardByDatagram && hasHeardDatagram)
     }
 }
@@ -78,6 +87,8 @@ package struct DoctorCheck: Hashable, Sendable {
         for (place, member) in members.enumerated() {
             members[place].isPathOutBroken = survey.hasFailed(member.record.name)
             members[place].isPathBackBroken = survey.hasFailed(member.record.name, isBack: true)
+            members[place].isPathOutOpen = survey.hasPassed(member.record.name)
+            members[place].isPathBackOpen = survey.hasPassed(member.record.name, isBack: true)
         }
     }
 }
@@ -140,6 +151,7 @@ struct DoctorChecker: Sendable {
         }
         if reply.hasHeardDatagrams { members[place].hasHeardDatagram = true }
         members[place].reply = reply
+        members[place].replyCount += 1
     }
 
     /// How long answers were waited for.

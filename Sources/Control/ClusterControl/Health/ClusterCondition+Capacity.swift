@@ -12,9 +12,12 @@ extension ClusterCondition {
         var bytesPerSlice: UInt64 { bytes / UInt64(max(1, slices)) }
     }
 
+    /// Without a lease, nothing is re-replicated.
+    var capacityWarnings: [String] { (hasLease ? evictionWarning.map { [$0] } ?? [] : []) + smallMemberWarnings }
+
     /// Warnings about members that are at least half full, and have less than two thirds of the others' median room for
     /// a slice.
-    var capacityWarnings: [String] {
+    private var smallMemberWarnings: [String] {
         let storing = members.filter { $0.isLiving && $0.capacity.slices > 0 }
         guard replicas > 0, unsettled == 0, storing.count > 1 else { return [] }
         let usual = storing.map(\.capacity.bytesPerSlice).sorted()[storing.count / 2]

@@ -53,7 +53,7 @@ extension ClusterCondition {
         case .stalledWrites:
             """
             the disk tier has stalled on \(names): a write took over a second, so items lose their copy there: check \
-            the disk and its other users, or drain the node
+            the disk and its other users
             """
         case .unreadableRecords:
             """

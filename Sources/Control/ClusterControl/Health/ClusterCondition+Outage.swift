@@ -22,10 +22,9 @@ extension ClusterCondition {
             )
         }
         if let seeking {
-            let advice = """
-                start the seed nodes or, if they are running, check --seeds, the cluster key and the cluster port; \
-                run 'henge form' if they are permanently lost
-                """
+            let advice =
+                "start the seed nodes or, if they are running, check --seeds, the cluster key and the cluster port"
+                + (mayForceBootstrap ? "; run 'henge form' if they are permanently lost" : "")
             return ClusterHealth(
                 level: isYoung ? .changing : .down,
                 sentence: "not part of a cluster yet",
@@ -45,9 +44,10 @@ extension ClusterCondition {
             return ClusterHealth(
                 level: .degraded,
                 sentence: "requests timed out on this node in the last few seconds",
-                reason: Self.joined(trouble, slowness)
-                    ?? "all slices have a primary now; a node or the network is too slow or has just recovered",
-                advice: recall ?? diskRemedy ?? "run 'henge top' to find the slow or overloaded node"
+                reason: Self.joined(trouble ?? slowMembers?.sentence, starvation, slowness)
+                    ?? "unknown: all slices have a primary now, and no member is known to be too slow or unreachable",
+                advice: recall ?? slowMembers?.remedy ?? starvationRemedy ?? diskRemedy
+                    ?? "run 'henge top' to look for a slow or overloaded node"
             )
         }
         if awaitsReplicas {
@@ -88,6 +88,11 @@ extension ClusterCondition {
 
     // MARK: - Health
 
+    /// While this node is starved, the silence of others is no evidence against them.
+    private var starvationRemedy: String? {
+        starvation == nil ? nil : "check the CPU limit, swap and other load of this node"
+    }
+
     private var withoutLease: ClusterHealth {
         let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "is" : "are") reachable"
         let quorum = "a quorum needs \(votes / 2 + 1) of \(votes) voters"
@@ -95,7 +100,7 @@ extension ClusterCondition {
             ClusterHealth(
                 level: .down,
                 sentence: "no quorum: " + sentence,
-                reason: Self.joined(reason, slowness, "writes fail and reads miss on this node"),
+                reason: Self.joined(reason, starvation, slowness, "writes fail and reads miss on this node"),
                 advice: advice
             )
         }
@@ -104,17 +109,17 @@ extension ClusterCondition {
             return down(
                 absent.isEmpty ? "this node cannot reach the voters" : count,
                 "\(quorum), and \(who) \(names.count == 1 ? "does" : "do") not answer",
-                """
-                start \(Self.list(names: names, word)), or see 'henge form --help' if permanently lost; if running, \
-                open the cluster port in both directions
-                """
+                starvationRemedy ?? """
+                    start \(Self.list(names: names, word)), or see 'henge form --help' if permanently lost; if running, \
+                    open the cluster port in both directions
+                    """
             )
         }
         switch quorumTrouble {
         case .outdatedPeers(let names):
             let who = Self.list(names: names)
             return down(
-                "too few voters support the cluster version",
+                "some members do not support the cluster version",
                 "the release of henge on \(who) is too old",
                 "upgrade henge on \(who), then restart it there"
             )
@@ -137,15 +142,10 @@ extension ClusterCondition {
             let votesLeft = living.count { members[$0].isVoter }
             if !voters.isEmpty, votesLeft * 2 <= votes { return silent(voters.map(\.name), "or") }
         }
-        let failed = members.filter(\.hasDiskFailed)
         return down(
             absent.isEmpty ? "the voters have no leader yet, or this node is rejoining" : count,
-            Self.joined(
-                quorum,
-                Self.silence(of: absent),
-                failed.isEmpty ? nil : "the disk on \(Self.list(failed)) has failed"
-            ),
-            diskRemedy
+            Self.joined(quorum, Self.silence(of: absent), diskFailure, slowMembers?.sentence),
+            starvationRemedy ?? diskRemedy ?? slowMembers?.remedy
                 ?? (absent.isEmpty
                     ? "run 'henge status --wait'; restart this node if it has no quorum after 15 s"
                     : "start \(Self.list(absent)) or, if running, open the cluster port in both directions")
@@ -208,7 +208,7 @@ extension ClusterCondition {
                 : "this node has no TCP connection to \(Self.list(cutOff))",
             advice: cutOff.isEmpty
                 ? recall ?? diskRemedy ?? "restart \(names)"
-                : "open the cluster port (TCP, both directions) between this node and \(Self.list(cutOff))"
+                : Self.connectionRemedy(Self.list(cutOff))
         )
     }
 

@@ -48,6 +48,8 @@ package struct ClusterCondition: Hashable, Sendable {
         package var isLiving = true
         /// This node cannot reach it, but others can.
         package var isCutOff = false
+        /// The member is absent, but gossip has not marked it down, so that it cannot be forgotten.
+        var isNotYetDown = false
         package var isWitness = false
         /// The member is a voter with a working disk.
         package var isVoter = true
@@ -120,6 +122,13 @@ package struct ClusterCondition: Hashable, Sendable {
     var isBelowDiskTierVersion = false
     /// Sick members first, then broken links.
     package var impairments: [Impairment] = []
+    var slowMembers: SlowMembers?
+    /// This node's own recent pauses in words, if there were several.
+    var starvation: String?
+    /// What the coming re-replication of absent members will evict.
+    var evictionWarning: String?
+    /// `henge form` would be accepted.
+    var mayForceBootstrap = true
 
     package init(members: [Member], votes: Int) {
         self.members = members
@@ -165,7 +174,9 @@ package struct ClusterCondition: Hashable, Sendable {
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
         if isTight { return atRisk }
         if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices are rebalancing or resyncing") }
-        let sentence = (absent.isEmpty && impairments.isEmpty ? "healthy; " : "fully replicated; ") + failureTolerance
+        let sentence =
+            (absent.isEmpty && impairments.isEmpty && trouble == nil ? "healthy; " : "fully replicated; ")
+            + failureTolerance
         return ClusterHealth(level: .ok, sentence: sentence, reason: trouble, advice: recall)
     }
 
@@ -174,17 +185,24 @@ package struct ClusterCondition: Hashable, Sendable {
 
     /// A sick member, unless a failure is more urgent. It may look cut off, which is then only a symptom.
     private var sickness: Impairment? {
-        impairments.first { sick in
-            sick.state != .relayed && missing.allSatisfy { $0.name == sick.member && $0.isCutOff }
-        }
+        let sick = impairments.filter { $0.state != .relayed }
+        let isExplained = missing.allSatisfy { member in member.isCutOff && sick.contains { $0.member == member.name } }
+        return isExplained ? sick.first : nil
     }
 
     /// What has gone wrong with members.
     var trouble: String? {
         if let sickness { return sickness.sentence }
-        let broken = members.filter(\.hasDiskFailed)
-        return Self.silence(of: missing) ?? (broken.isEmpty ? nil : "the disk on \(Self.list(broken)) has failed")
+        return Self.silence(of: missing) ?? diskFailure ?? severeDelay?.sentence
     }
+
+    /// An absent member's last report may be outdated.
+    var diskFailure: String? {
+        let failed = members.filter { $0.isLiving && $0.hasDiskFailed }
+        return failed.isEmpty ? nil : "the disk on \(Self.list(failed)) has failed"
+    }
+
+    private var severeDelay: SlowMembers? { slowMembers?.isSevere == true ? slowMembers : nil }
 
     /// The members whose failure alone would lose items or interrupt service.
     private var critical: [Member] { living.filter { !survives(loss: [$0]) }.map { members[$0] } }
@@ -221,16 +239,19 @@ package struct ClusterCondition: Hashable, Sendable {
         return isYoung ? "the cluster is starting" : nil
     }
 
-    /// The recommended action for missing members.
+    /// The recommended action for `trouble`.
     var recall: String? {
         if let sickness { return sickness.remedy }
         if missing.contains(where: \.isCutOff) {
             let names = Self.list(missing.filter(\.isCutOff))
-            return "open the cluster port (TCP, both directions) between this node and \(names), or restart \(names)"
+            return Self.connectionRemedy(names)
         }
-        return missing.first.map {
-            "restart \(Self.list(missing)), or run 'henge forget \($0.name)' if it will not return"
+        if missing.isEmpty { return diskFailure == nil ? severeDelay?.remedy : diskRemedy }
+        let names = Self.list(missing)
+        guard hasLease, let down = missing.first(where: { !$0.isNotYetDown }) else {
+            return "check that henge runs on \(names), and that the cluster port is open"
         }
+        return "restart \(names), or run 'henge forget \(down.name)' if it will not return"
     }
 
     private func changing(_ sentence: String) -> ClusterHealth {
@@ -275,8 +296,13 @@ package struct ClusterCondition: Hashable, Sendable {
             left + loss + " would lose quorum and stop the cluster",
             living.count < 3
                 ? "add a node or a witness (--witness)"
-                : diskRemedy ?? "run 'henge status --wait' to wait until the cluster has added voters"
+                : diskRemedy ?? "stop no node until the cluster has added voters, which it does by itself"
         )
+    }
+
+    /// A missing connection does not show whether the process or the network is at fault.
+    static func connectionRemedy(_ names: String) -> String {
+        "check that henge runs on \(names); if so, open the cluster port (TCP, both directions) between this node and \(names)"
     }
 
     static func silence(of members: [Member]) -> String? {

@@ -14,6 +14,8 @@ package struct MemberView: Sendable {
     package var isExpectedBack = false
     /// How often writes went on without its replica.
     package var lateCount: UInt64 = 0
+    /// From this node; nil for itself, for a member that is down, and before the first answer.
+    package var roundTripMicroseconds: UInt64?
 }
 
 extension MemberRecord {

@@ -58,6 +58,7 @@ extension ControlPlane {
                 // Gossip is about to report that the member has left.
                 if peer.report.drain?.state == .done { continue }
                 member.isCutOff = record.liveness == .alive && !log.table.hasEnded(peer.nodeGeneration)
+                member.isNotYetDown = record.isLiving
                 member.expectedMilliseconds = expectedMilliseconds(index, now.instant)
                 if let since = peer.disconnectedSince ?? peer.downSince { lostAt = max(lostAt ?? since, since) }
             }
@@ -79,6 +80,10 @@ extension ControlPlane {
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
         condition.replicas = replicas
         condition.impairments = impairments(now: now.instant)
+        condition.slowMembers = SlowMembers(membership, impairments: condition.impairments)
+        condition.starvation = pauses.starvation(now: now.instant)
+        let delay = configuration.changeable.rereplicationDelayMilliseconds
+        condition.evictionWarning = forecast?.warning(ring, peers, delayMilliseconds: delay, now: now.instant)
         let differences = settingsDifferences.filter { !isJustUnlocked($0.settings, now: now.instant) }
         condition.settingsWarnings = differences.map {
             """
@@ -101,7 +106,8 @@ extension ControlPlane {
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }
         condition.quorumTrouble = quorumTrouble(now: now.instant)
         condition.mayGoOnAlone = !isSafe
-        if case .seeking(let seeking) = membership.phase { condition.seeking = Self.text(of: seeking) }
+        if case .seeking(let seeking) = membership.phase { condition.seeking = seeking.text }
+        condition.mayForceBootstrap = outcomeOfForming(now: now) == .accepted
         if lifecycle.isInFarewell { condition.isEnding = true }
         let grace = condition.unserved > 0 ? Self.startMilliseconds : Self.youthMilliseconds
         condition.isYoung = !lifecycle.hadReplicas && now.instant.milliseconds(since: startedAt) < grace

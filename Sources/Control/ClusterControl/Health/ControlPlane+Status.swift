@@ -45,7 +45,8 @@ extension ControlPlane {
                 desiredPrimaries: share.primaries,
                 desiredSlices: share.ownedSlices,
                 isExpectedBack: !record.isLiving && expectedMilliseconds(index, now.instant) != nil,
-                lateCount: peers[index].lateCount
+                lateCount: peers[index].lateCount,
+                roundTripMicroseconds: membership.roundTrips(to: record.id)?.microseconds
             )
         }
         return members.sorted { $0.record.name < $1.record.name }
@@ -64,7 +65,7 @@ extension ControlPlane {
         var reasons: [String] = []
         let withoutPrimary = "\(unavailable) slices have no primary"
         if case .seeking(let seeking) = membership.phase {
-            reasons.append(Self.text(of: seeking))
+            reasons.append(seeking.text)
         } else {
             switch membership.ownRecord.lifecycle {
             case .joining: reasons.append("joining: resyncing slices")
@@ -130,29 +131,4 @@ extension ControlPlane {
     }
 
     func name(of id: NodeID) -> String { membership.record(of: id)?.name ?? id.description }
-
-    /// Which seeds a node waits for, in words.
-    static func text(of seeking: MembershipSeeking) -> String {
-        if let delay = seeking.delay { return delay.description }
-        var unresolved: [String] = []
-        var silent: [String] = []
-        var foreign: [String] = []
-        for contact in seeking.contacts {
-            switch contact.answer {
-            case .unresolved: unresolved.append(contact.label)
-            case .silent: silent.append(contact.label)
-            case .foreign(let name): foreign.append("\(contact.label) belongs to cluster \(name)")
-            case .itself, .seeking, .joined: break
-            }
-        }
-        // A node that is not a seed can only join.
-        var text =
-            seeking.majority > 0
-            ? "waiting for seeds: \(seeking.agreeing) of the \(seeking.majority) needed to bootstrap agree"
-            : "waiting for seeds: none is part of this cluster"
-        for line in foreign { text += "; " + line }
-        if !unresolved.isEmpty { text += "; cannot resolve " + unresolved.joined(separator: ", ") }
-        if !silent.isEmpty { text += "; no answer from " + silent.joined(separator: ", ") }
-        return text
-    }
 }

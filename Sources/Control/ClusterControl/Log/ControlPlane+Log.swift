@@ -35,7 +35,9 @@ extension ControlPlane {
             var stamp = message.stamp
             stamp?.time = clock.stamp
             call.turn.send(.log(buffer.array(), stamp: stamp?.encoded ?? []), to: peer)
-        case .store(let write): call.effects.append(.storeLog(write, number: localLog.number))
+        case .store(let write):
+            localLog.syncs.beginWrite(at: pauses.runningTime)
+            call.effects.append(.storeLog(write, number: localLog.number))
         case .news(let news): follow(news, &call)
         case .ended: endGeneration(&call)
         // After the checkpoint a fork would serve nothing, and make the next process discard the items.
@@ -81,6 +83,7 @@ extension ControlPlane {
 
     /// A write of the log is on disk; `number` is the one that came with it.
     package mutating func logStored(number: Int, _ call: inout ControlCall) {
+        localLog.syncs.finishWrite(at: pauses.runningTime)
         guard number == localLog.number else { return }
         if log.hasStorageFailed { tickSoon(call.now.instant) }
         withLog(&call) { log, now, effects in log.stored(now: now, effects: &effects) }
@@ -90,6 +93,7 @@ extension ControlPlane {
     package mutating func logFailed(_ call: inout ControlCall) {
         call.effects.append(.log(.logFailed))
         tickSoon(call.now.instant)
+        localLog.syncs.failWrite()
         withLog(&call) { log, now, effects in log.storageFailed(now: now, effects: &effects) }
     }
 

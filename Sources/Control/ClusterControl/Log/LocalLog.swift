@@ -26,6 +26,7 @@ struct LocalLog: ~Copyable {
     private var proposals: ProposalBook
     private var nextBatch = Instant(nanoseconds: 0)
     var deferred = DeferredProposals()
+    var syncs = SyncMeter()
     private let configuration: ClusterLogConfiguration
 
     init(

@@ -52,7 +52,7 @@ extension ControlPlane {
         if clusterVersion >= .fourth { report.relaying = peers.relaying }
         report.hold = recovery.memory.hold
         report.itemBytesMax = UInt32(configuration.itemBytesMax)
-        report.syncMilliseconds = UInt16(clamping: log.syncMilliseconds)
+        report.syncMilliseconds = UInt16(clamping: localLog.syncs.milliseconds(at: pauses.runningTime))
         report.diagnostics = diagnostics(now: clock.wall.instant)
         report.diskTier = peers.diskTier
         report.readsReplicas = configuration.replication.reads == .nearest

@@ -38,6 +38,8 @@ private final class ProbeCall: EventHandler {
     private(set) var deadline: Instant
     /// The probe's result so far.
     private(set) var outcome = PathSurvey.Outcome.fails
+    private let startedAt: Instant
+    private var isGreeted = false
     private let loop: EventLoop
     private let shared: SharedState
     private var descriptor: Int32?
@@ -48,7 +50,8 @@ private final class ProbeCall: EventHandler {
 
     init(_ probe: PathProbe, on loop: EventLoop, _ shared: SharedState) {
         (self.probe, self.loop, self.shared) = (probe, loop, shared)
-        deadline = loop.readMonotonicClock().advanced(byMilliseconds: probe.milliseconds)
+        startedAt = loop.readMonotonicClock()
+        deadline = startedAt.advanced(byMilliseconds: probe.milliseconds)
         isAtRelay = probe.relay != nil
         descriptor = try? MemberSocket.connect(to: (probe.relay ?? probe.target).cluster)
         super.init()
@@ -61,6 +64,8 @@ private final class ProbeCall: EventHandler {
         if hellos == nil {
             guard !events.contains(.error), (try? MemberSocket.prepare(descriptor)) != nil else { return close() }
             loop.change(registration, interest: .readable)
+            // A relay sends its hello only once it is connected to the target.
+            if !isAtRelay { outcome = .isLate }
             hellos = HelloExchange(
                 on: isAtRelay ? .relay : .probe,
                 to: probe.target.nodeGeneration.node,
@@ -69,7 +74,11 @@ private final class ProbeCall: EventHandler {
             )
         }
         switch hellos?.advance(descriptor) ?? .failed {
-        case .waiting: if hellos?.isGreeted == true { outcome = .losesLargePackets }
+        case .waiting:
+            guard !isGreeted, !isAtRelay, hellos?.isGreeted == true else { return }
+            isGreeted = true
+            let milliseconds = loop.readMonotonicClock().milliseconds(since: startedAt)
+            outcome = PathSurvey.Outcome(lackingPayloadOf: probe, helloMilliseconds: milliseconds)
         case .done where isAtRelay:
             (isAtRelay, hellos) = (false, nil)
             ready(events)

@@ -41,14 +41,10 @@ package enum Excuse: String, CaseIterable, Sendable {
     case quarantineEvicts = "known fault: a quarantined node's slices were copied to full nodes"
     /// The search for a copy of an unreadable item does not wait for a replica that is restarting with its store.
     case repairSkipsRestartingReplica = "known fault: an unreadable item was evicted while its replica restarted"
-    /// A node that cannot win an election by itself reports a lost log, although another node can.
-    case lateVotersLookLost = "known fault: status announced an empty cache while no log was lost"
     /// A node counts as sick only beside the worst other member that is probed.
     case sickNodesHideEachOther = "known fault: status did not name one of several sick nodes"
     /// Repeated fences are no evidence against a node.
     case flappingNodeUnnamed = "known fault: status did not name a node whose port flaps"
-    /// A constant delay looks like a distant zone, and `status` shows no round-trip times.
-    case delayedNodeUnnamed = "known fault: status did not name a node with a constant delay"
 
     package var isKnownFault: Bool { rawValue.hasPrefix("known fault") }
 }

@@ -275,7 +275,6 @@ final class ClusterWatch {
     private func knownFault(hiding fault: FaultRecord.Fault) -> Excuse? {
         guard case .sick(let sickness) = fault else { return nil }
         if sickness == .flappingPort { return .flappingNodeUnnamed }
-        if sickness == .constantDelay { return .delayedNodeUnnamed }
         let sickCount = faults.indices.count { if case .sick = faults[$0] { true } else { false } }
         return sickCount > 1 ? .sickNodesHideEachOther : nil
     }

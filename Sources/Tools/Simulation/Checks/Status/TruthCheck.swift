@@ -15,7 +15,6 @@ struct TruthCheck {
         var text: String
         /// A loss since then makes it true.
         var settledAt: UInt64
-        var knownFault: Excuse?
     }
 
     private struct Pair: Hashable {
@@ -57,8 +56,7 @@ struct TruthCheck {
         guard isEmptying || health.advice?.contains("discards its log and items") == true else { return }
         announcements[process] = Announcement(
             text: "\(name) announced '\(Self.lines(of: health).joined(separator: "; "))'",
-            settledAt: settledAt,
-            knownFault: isEmptying ? .lateVotersLookLost : nil
+            settledAt: settledAt
         )
     }
 
@@ -66,7 +64,7 @@ struct TruthCheck {
     mutating func judgeAnnouncement(of process: Int) -> Finding? {
         guard let announcement = announcements.removeValue(forKey: process) else { return nil }
         if let lastLossAt, lastLossAt >= announcement.settledAt { return nil }
-        return Finding(text: "TRUTH: \(announcement.text), but nothing was lost", knownFault: announcement.knownFault)
+        return Finding(text: "TRUTH: \(announcement.text), but nothing was lost")
     }
 
     // MARK: - Names

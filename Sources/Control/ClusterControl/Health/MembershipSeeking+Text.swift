@@ -1,0 +1,28 @@
+import Membership
+
+extension MembershipSeeking {
+    /// Which seeds a node waits for, in words.
+    var text: String {
+        if let delay { return delay.description }
+        var unresolved: [String] = []
+        var silent: [String] = []
+        var foreign: [String] = []
+        for contact in contacts {
+            switch contact.answer {
+            case .unresolved: unresolved.append(contact.label)
+            case .silent: silent.append(contact.label)
+            case .foreign(let name): foreign.append("\(contact.label) belongs to cluster \(name)")
+            case .itself, .seeking, .joined: break
+            }
+        }
+        // A node that is not a seed can only join.
+        var text =
+            majority > 0
+            ? "waiting for seeds: \(agreeing) of the \(majority) needed to bootstrap agree"
+            : "waiting for seeds: none is part of this cluster"
+        for line in foreign { text += "; " + line }
+        if !unresolved.isEmpty { text += "; cannot resolve " + unresolved.joined(separator: ", ") }
+        if !silent.isEmpty { text += "; no answer from " + silent.joined(separator: ", ") }
+        return text
+    }
+}

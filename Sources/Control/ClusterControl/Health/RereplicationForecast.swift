@@ -1,0 +1,82 @@
+import ClusterCore
+import HashRing
+import Membership
+import PeerProtocol
+
+/// Estimates what the other nodes must evict when they copy the slices of the ring's absent members.
+///
+/// It assumes that all slices are equally large, and that the members' weights match their room.
+struct RereplicationForecast: Sendable {
+    /// A smaller share is within the error of the estimate.
+    private static let percentMin = 3
+
+    /// The ring's members that are down. Without any, the suspects, which leave the ring at once if the delay is 0.
+    private let absent: [(id: NodeID, name: String, downSince: Instant?)]
+    private let sliceBytes: Double
+    private let replicas: Int
+
+    /// Nil while all members of the ring are alive.
+    init?(_ ring: DesiredRing, _ peers: PeerTable, replicas: Int) {
+        let missing = ring.numbers.filter { peers[$0].record?.liveness != .alive }.map { peers[$0] }
+        if missing.isEmpty { return nil }
+        let down = missing.filter { $0.downSince != nil }
+        absent = (down.isEmpty ? missing : down).map { ($0.nodeGeneration.node, $0.name, $0.downSince) }
+        // A joining member counts slices whose items it has not received yet.
+        let reports = ring.numbers.map { peers[$0] }.filter { $0.downSince == nil && $0.record?.lifecycle == .up }
+            .map(\.report)
+        let slices = reports.reduce(0) { $0 + Double($1.storedSlices) }
+        sliceBytes = reports.reduce(0) { $0 + Double($1.storedBytes) } / max(1, slices)
+        self.replicas = replicas
+    }
+
+    /// The share of the items that does not fit on the ring's other members; nil if it is negligible.
+    private func evictedPercent(_ ring: DesiredRing, _ peers: PeerTable) -> Int? {
+        let rooms = ring.numbers.map { peers[$0] }.filter { peer in
+            !absent.contains { $0.id == peer.nodeGeneration.node }
+        }
+        .map(Self.roomBytes)
+        return Self.evictedPercent(sliceBytes: sliceBytes, rooms: rooms, replicas: replicas)
+    }
+
+    static func evictedPercent(sliceBytes: Double, rooms: [Double], replicas: Int) -> Int? {
+        // If every remaining member has every slice, the smallest one decides what all keep.
+        let room = rooms.count <= replicas + 1 ? rooms.min() ?? 0 : rooms.reduce(0, +) / Double(replicas + 1)
+        let needed = sliceBytes * Double(Slice.count)
+        guard !rooms.isEmpty, needed > room else { return nil }
+        let percent = Int((100 - 100 * room / needed).rounded())
+        return percent >= percentMin ? percent : nil
+    }
+
+    private static func roomBytes(of peer: PeerTable.Peer) -> Double {
+        // Dead records are compacted away only until three quarters of the disk are live.
+        let disk = peer.report.diskTier.map {
+            $0.state == .working ? max($0.liveBytes, $0.sizeBytes / 4 * 3) : $0.liveBytes
+        }
+        // The index and dead items take a part of the memory, so a store is full before its items fill it.
+        let memory = max(Double(peer.report.bytes), Double(peer.record?.memoryBytes ?? 0) * 7 / 8)
+        return memory + Double(disk ?? 0)
+    }
+
+    /// The warning of `status` before the re-replication; nil if the items fit, or no member is down yet.
+    func warning(_ ring: DesiredRing, _ peers: PeerTable, delayMilliseconds: UInt64, now: Instant) -> String? {
+        guard let since = absent.compactMap(\.downSince).min(), let percent = evictedPercent(ring, peers) else {
+            return nil
+        }
+        let names = ClusterCondition.list(names: absent.map(\.name))
+        let seconds = (since.advanced(byMilliseconds: delayMilliseconds).milliseconds(since: now) + 999) / 1000
+        let start =
+            seconds == 0 && ring.rebalancePause.engagement != nil ? "after the rebalance pause" : "in \(seconds) s"
+        return """
+            re-replicating the slices of \(names) \(start) will evict about \(percent)% of the items, because the other \
+            nodes lack the room: to keep them, start \(names) or add a node before then, or raise cluster.fill-delay on \
+            all nodes
+            """
+    }
+
+    /// The event for a forecast that was made just before; nil unless its members have left the ring since.
+    func event(_ ring: DesiredRing, _ peers: PeerTable) -> MembershipEvent? {
+        let removed = absent.filter { !ring.contains($0.id) }
+        guard !removed.isEmpty, let percent = evictedPercent(ring, peers) else { return nil }
+        return .evicting(absent: ClusterCondition.list(names: removed.map(\.name)), percent: percent)
+    }
+}

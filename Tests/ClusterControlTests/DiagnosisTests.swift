@@ -1,0 +1,125 @@
+import ClusterCore
+import Membership
+import Testing
+
+@testable import ClusterControl
+
+private func at(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
+
+@Suite struct SlowMembersTests {
+    private func record(_ number: Int, zone: String = "") -> MemberRecord {
+        let endpoint = Endpoint(.v4(UInt32(number)), port: 1)
+        var record = MemberRecord(
+            id: NodeID(high: 0, low: UInt64(number)),
+            generation: 1,
+            lifecycle: .up,
+            name: "n\(number)",
+            client: endpoint,
+            cluster: endpoint,
+            admin: endpoint
+        )
+        record.zone = zone
+        return record
+    }
+
+    /// What n1 makes of these round trips to n2, n3 and so on. `change` applies to the last.
+    private func slow(_ milliseconds: UInt64..., change: (inout SlowMembers.Sample) -> Void = { _ in }) -> SlowMembers?
+    {
+        var samples = milliseconds.enumerated().map {
+            SlowMembers.Sample(record: record($0 + 2), microseconds: $1 * 1000, isSteady: true)
+        }
+        change(&samples[samples.count - 1])
+        return SlowMembers(samples, own: record(1))
+    }
+
+    @Test func `the outliers are named, with both times`() {
+        let sentence = "n3 answers slowly: a round trip from n1 takes at least 300 ms, compared with 1.0 ms to the"
+        #expect(slow(1, 300)?.sentence == sentence + " nearest member")
+        #expect(slow(1, 40, 2, 300)?.names == ["n3", "n5"])
+    }
+
+    @Test func `a short delay, a common one, a single late answer and a witness are no finding`() {
+        #expect(slow(1, 24) == nil)
+        #expect(slow(30, 60) == nil)
+        #expect(slow(1, 300) { $0.isSteady = false } == nil)
+        #expect(slow(1, 300) { $0.record.weight = 0 } == nil)
+    }
+
+    @Test func `another zone may be farther away`() {
+        #expect(slow(1, 60) { $0.record.zone = "b" } == nil)
+        #expect(slow(1, 100) { $0.record.zone = "b" }?.names == ["n3"])
+    }
+
+    @Test func `a node for which all are slow blames none of them`() {
+        #expect(slow(300, 301)?.sentence == "round trips from n1 to all other members take at least 300 ms")
+    }
+
+    @Test func `a long delay is not called healthy`() {
+        var condition = ClusterCondition(members: (1...3).map { .init(name: "n\($0)") }, votes: 3)
+        condition.placements = [[0, 1]]
+        condition.slowMembers = slow(1, 40)
+        #expect(condition.health.sentence.hasPrefix("healthy") && condition.impairmentWarnings.count == 1)
+        condition.slowMembers = slow(1, 300)
+        #expect(condition.health.sentence.hasPrefix("fully replicated"))
+        #expect(condition.health.advice == "check the network and the CPU load of n3")
+    }
+}
+
+@Suite struct OwnPausesTests {
+    /// The measured time of a sync that begins at 0 and ends with the last call. The thread is due 60 ms after each.
+    private func sync(calls: [UInt64]) -> (milliseconds: UInt64, starvation: String?) {
+        var (pauses, meter) = (OwnPauses(now: at(0)), SyncMeter())
+        meter.beginWrite(at: pauses.runningTime)
+        for (last, time) in zip([0] + calls, calls) { pauses.noteCall(due: at(last + 60), now: at(time)) }
+        meter.finishWrite(at: pauses.runningTime)
+        return (meter.milliseconds(at: at(100_000)), pauses.starvation(now: at(calls.last ?? 0)))
+    }
+
+    @Test func `a slow sync counts while the process runs`() {
+        #expect(sync(calls: [61, 122, 183, 200]).milliseconds == 200)
+    }
+
+    @Test func `a pause and a throttled process are no slow disk`() {
+        #expect(sync(calls: [750, 751]).milliseconds == 1)
+        #expect(sync(calls: [90, 100, 190, 191]).milliseconds == 11)
+    }
+
+    @Test func `one late write among fast ones is no slow disk, unless it stalls`() {
+        var meter = SyncMeter()
+        let shown = ([1, 300, 200, 400] as [UInt64]).map { milliseconds in
+            meter.beginWrite(at: at(0))
+            meter.finishWrite(at: at(milliseconds))
+            return meter.milliseconds(at: at(milliseconds))
+        }
+        #expect(shown == [1, 1, 1, 200])
+        meter.beginWrite(at: at(0))
+        #expect([900, 1500].map { meter.milliseconds(at: at($0)) } == [200, 1500])
+    }
+
+    @Test func `only several recent pauses are starvation`() {
+        #expect(sync(calls: [800, 1600]).starvation == nil)
+        #expect(
+            sync(calls: [800, 1600, 2500]).starvation?.hasSuffix("3 times in the last 10 s, for up to 840 ms") == true
+        )
+        #expect(sync(calls: [800, 1600, 12_000]).starvation == nil)
+    }
+}
+
+@Suite struct RereplicationForecastTests {
+    /// The cache has so many bytes without its replicas.
+    private func percent(of bytes: Double, rooms: Double..., replicas: Int = 1) -> Int? {
+        RereplicationForecast.evictedPercent(sliceBytes: bytes / Double(Slice.count), rooms: rooms, replicas: replicas)
+    }
+
+    @Test func `full nodes lose the share of the dead one`() {
+        #expect(percent(of: 150, rooms: 100, 100) == 33)
+        #expect(percent(of: 250, rooms: 100, 100, 100, 100) == 20)
+        #expect(percent(of: 150, rooms: 50, 200) == 67)
+    }
+
+    @Test func `nothing is announced if the items fit, or if nothing is copied`() {
+        #expect(percent(of: 100, rooms: 100, 100) == nil)
+        #expect(percent(of: 100, rooms: 100) == nil)
+        #expect(percent(of: 100, rooms: 100, 100, replicas: 2) == nil)
+    }
+}
