@@ -12,6 +12,8 @@ final class ApplicationConnection {
 
     /// From a reply or a close until the thread that waited for it runs.
     private static let wakeNanoseconds: UInt64 = 20_000
+    /// The deadline of a write with `noreply`.
+    private static let quietWriteNanoseconds: UInt64 = 5_000_000_000
 
     private unowned let world: World
     let machine: SimulatedNode
@@ -20,6 +22,8 @@ final class ApplicationConnection {
     private var isOpen = false
     /// Sent and not answered, oldest first.
     private var requests: [Request] = []
+    /// The keys of the requests without a reply that may still be pending.
+    private var quietWrites: [(key: String, sentAt: UInt64)] = []
     private var isTimerSet = false
 
     init(
@@ -45,9 +49,15 @@ final class ApplicationConnection {
         setTimer()
     }
 
-    /// Sends a request that has no reply. Returns false if the node takes none.
-    @discardableResult
-    func write(_ text: String) -> Bool {
+    /// Sends a write of that key with `noreply`.
+    func sendQuietly(_ text: String, key: String) {
+        guard write(text) else { return }
+        quietWrites.removeAll { $0.sentAt + Self.quietWriteNanoseconds < world.time }
+        quietWrites.append((key, world.time))
+    }
+
+    /// Returns false if the node takes no request.
+    private func write(_ text: String) -> Bool {
         if !isOpen {
             guard let process = machine.process, process.isOpen, !process.drainFinished else { return false }
             world.open(client, at: process)
@@ -90,7 +100,7 @@ final class ApplicationConnection {
     func noteClosed() {
         isOpen = false
         for request in requests { world.after(Self.wakeNanoseconds) { request.then(nil) } }
-        requests = []
+        (requests, quietWrites) = ([], [])
     }
 
     private func failed(_ request: Request, timeoutMilliseconds: UInt64?) -> FailedRequest {
@@ -119,7 +129,10 @@ final class ApplicationConnection {
                 world.fail("an application got no answer from \(machine.name) in 12 s")
             }
             world.log("client \(client.index) times out at \(machine.name)")
-            let failed = failed(oldest, timeoutMilliseconds: timeoutNanoseconds / 1_000_000)
+            var failed = failed(oldest, timeoutMilliseconds: timeoutNanoseconds / 1_000_000)
+            if client.isWorkerShortOfMemory { failed.keys = nil }
+            // A node reads no further requests while earlier ones use up the connection's share of the memory.
+            if client.session?.hasRoom == false { failed.keys? += quietWrites.map(\.key) }
             if oldest.form != .line, world.grant(.clientTimeout, to: failed) == nil,
                 world.applications?.mayWait(nanoseconds: timeoutNanoseconds) == true
             {

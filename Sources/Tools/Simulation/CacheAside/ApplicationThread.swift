@@ -142,7 +142,7 @@ final class ApplicationThread {
         var text = "\(isAdd ? "add" : "set") \(key) 0 0 \(data.utf8.count)"
         if !isAdd, varies(oneIn: 6) {
             world.log("\(name) sends refill \(value): \(text) noreply")
-            connection.write("\(text) noreply\r\n\(data)\r\n")
+            connection.sendQuietly("\(text) noreply\r\n\(data)\r\n", key: key)
             return then()
         }
         if !isAdd, varies(oneIn: 6) { text = "ms \(key) \(data.utf8.count)" }
