@@ -47,7 +47,9 @@ let optimizedInQuickBuild: SwiftSetting = .unsafeFlags(
 )
 
 /// Targets that no cache request passes through. Without optimization they compile in a quarter of the time.
-let coldTargets: Set = ["AdminServer", "HengeCommands", "NodeAdmin", "Restarts", "Settings", "Startup", "henge"]
+let coldTargets: Set = [
+    "AdminServer", "HengeCommands", "NodeAdmin", "Provisioning", "Restarts", "Settings", "Startup", "henge",
+]
 
 /// A target is declared by its place below Sources, "Folder/Target".
 func name(_ place: String) -> String {
@@ -207,6 +209,13 @@ let package = Package(
             ]
         ),
         shell(
+            "Admin/Provisioning",
+            [
+                "Accounts", "AdminServer", "COpenSSL", "ClusterCore", "Encryption", "HengeCommands", "Reactor",
+                "Settings", argumentParser,
+            ]
+        ),
+        shell(
             "Node/Persistence",
             [
                 "AdminServer", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog",
@@ -250,7 +259,7 @@ let package = Package(
             [
                 "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership", "NodeAdmin",
                 "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Restarts", "Settings", "Startup",
-                "SystemdSupport", "BridgeRuntime", logging,
+                "SystemdSupport", "BridgeRuntime", "Provisioning", logging,
             ],
             linkerSettings: staticRuntime
         ),

@@ -142,6 +142,8 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
             var context = Recorder().context()
             context.adminSockets = { [path] }
             #expect(await run("status", context) == 0)
+            context.adminSockets = { ["/run/henge/gateway-shop/admin.sock", path] }
+            #expect(await run("status", context) == 0)
             let recorder = Recorder()
             context = recorder.context()
             context.adminSockets = { ["/run/henge/a/admin.sock", "/run/henge/b/admin.sock"] }

@@ -16,8 +16,9 @@ import steady
 import support
 import test_containers
 import test_release
+import test_setup_hosts
 from documents import TOP, blocks
-from harness import load
+from harness import load, nodes
 from harness.checker import Checker
 from machines import NETWORK, Machine, Wire, clean_debian, start_three_nodes
 from support import ClusterTest, reports
@@ -25,13 +26,13 @@ from support import ClusterTest, reports
 INSTALL = "docs/install.md"
 # The sections of that page whose commands the tests below run.
 HEADINGS = (
-    "Install on three machines",
+    "Set up by hand",
     "Check the installation",
     "Run under systemd",
     "Run several nodes on one machine",
     "Build the package",
 )
-THREE_MACHINES, CHECK, SYSTEMD, SEVERAL_NODES, BUILD = HEADINGS
+BY_HAND, CHECK, SYSTEMD, SEVERAL_NODES, BUILD = HEADINGS
 PROGRAM_BYTES_MAX = 40 << 20
 # What the program may need of a Debian that has nothing else.
 LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libgcrypt20", "libssl3", "liblz4-1"}
@@ -47,7 +48,8 @@ class InstallPageTest(ClusterTest):
     """Separate from `PackageTest`, so that it also runs where that one is skipped."""
 
     def test_every_block_of_the_install_page_is_run_by_a_test(self) -> None:
-        tested = [(heading, "sh") for heading in (*test_release.HEADINGS, *HEADINGS, *test_containers.HEADINGS)]
+        headings = (*test_release.HEADINGS, *test_setup_hosts.HEADINGS, *HEADINGS, *test_containers.HEADINGS)
+        tested = [(heading, "sh") for heading in headings]
         self.assertEqual([(block.heading, block.language) for block in blocks(INSTALL)], tested)
         # An indented fence, as in a list, must not escape the comparison.
         fences = re.findall(r"^\s*(?:```|~~~)", (TOP / INSTALL).read_text(), re.M)
@@ -101,14 +103,11 @@ class PackageTest(ClusterTest):
         return done.stdout
 
     def checkout(self) -> pathlib.Path:
-        """A stand-in for a source tree, whose build script delivers the program and the package under test."""
+        """A stand-in for a source tree, whose build script delivers the package under test."""
         tree = self.directory / "checkout"
         script = tree / "ops/debian/build"
         script.parent.mkdir(parents=True)
-        script.write_text(
-            "#!/bin/sh -e\nmkdir -p .build/debian .build/release\n"
-            f"cp '{self.packages[0]}' .build/debian\nln -s '{os.path.abspath(support.henge)}' .build/release/henge\n"
-        )
+        script.write_text(f"#!/bin/sh -e\nmkdir -p .build/debian\ncp '{self.packages[0]}' .build/debian\n")
         script.chmod(0o755)
         return tree
 
@@ -226,12 +225,13 @@ class PackageTest(ClusterTest):
         run = self.shell
         tree = self.checkout()
         subprocess.run(["sh", "-euc", commands(BUILD)], cwd=tree, check=True)
+        nodes.generate_key(support.henge, tree / "cluster.key")
 
         for machine in machines:
             for file in (tree / "cluster.key", *tree.glob(".build/debian/*.deb")):
                 shutil.copy(file, machine.root / "root")
         with concurrent.futures.ThreadPoolExecutor() as all_at_once:
-            for done in [all_at_once.submit(run, machine, commands(THREE_MACHINES)) for machine in machines]:
+            for done in [all_at_once.submit(run, machine, commands(BY_HAND)) for machine in machines]:
                 done.result()
         keyring = json.loads(run(machines[0], "henge keyring list -o json"))
         self.assertEqual(len(keyring["keys"]), 1)

@@ -32,7 +32,8 @@ if [ "$1" -gt 1 ]; then set -- configure previous; else set -- configure ''; fi
 [ "$1" -eq 0 ] || exit 0
 # rpm has no purge that could remove these links later.
 systemctl --quiet --no-reload disable \
-    henge.target henge.service henge@.service henge-gateway.service henge-bridge@.service || true
+    henge.target henge.service henge@.service henge-gateway.service henge-gateway@.service \
+    henge-bridge@.service || true
 set -- remove
 %include %{_topdir}/control/prerm
 

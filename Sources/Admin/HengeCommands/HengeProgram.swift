@@ -76,25 +76,30 @@ package enum HengeProgram {
 }
 
 /// A command that runs in a context.
-protocol ContextCommand: ParsableCommand {
+package protocol ContextCommand: ParsableCommand {
     func run(in context: CommandContext) async throws -> ExitStatus
 }
 
 /// The root of the commands. Each one states its `commandName`: deriving them from the types adds over 10 ms to every start.
 package struct Henge: ParsableCommand {
-    package static let configuration = CommandConfiguration(
-        commandName: "henge",
-        abstract: "A memcached-compatible cache cluster.",
-        subcommands: [
-            Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, Tasks.self,
-            RingView.self, KeyView.self, GetItem.self,
-            SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self, Form.self, Brake.self,
-            Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self, UserCommand.self,
-            TokenCommand.self, GatewayKeyCommand.self, BridgeCommand.self,
-            Config.self,
-            DebugBundle.self, ManualCommand.self, Completion.self, VersionView.self,
-        ]
-    )
+    /// The commands of targets that depend on this one. The program sets them, and they are listed first.
+    package static let furtherCommands = TaskLocal<[any ParsableCommand.Type]>(wrappedValue: [])
+
+    package static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "henge",
+            abstract: "A memcached-compatible cache cluster.",
+            subcommands: furtherCommands.get() + ownCommands
+        )
+    }
+
+    private static let ownCommands: [any ParsableCommand.Type] = [
+        Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, Tasks.self, RingView.self,
+        KeyView.self, GetItem.self, SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self,
+        Form.self, Brake.self, Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self,
+        UserCommand.self, TokenCommand.self, GatewayKeyCommand.self, BridgeCommand.self, Config.self, DebugBundle.self,
+        ManualCommand.self, Completion.self, VersionView.self,
+    ]
 
     package init() {}
 }

@@ -4,6 +4,7 @@ import Glibc
 import HengeCommands
 import Membership
 import PeerProtocol
+import Provisioning
 import Release
 import Restarts
 import Settings
@@ -47,6 +48,9 @@ enum Main {
         context.oldestMemberVersion = Int(ClusterVersion.oldestMember.number)
         context.startBridge = { try await BridgeServer.run($0) }
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
-        exit(await HengeProgram.run(arguments, in: context))
+        let code = await Henge.furtherCommands.withValue(Provisioning.commands) {
+            await HengeProgram.run(arguments, in: context)
+        }
+        exit(code)
     }
 }

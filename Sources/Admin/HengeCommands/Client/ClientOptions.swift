@@ -72,7 +72,10 @@ struct ClientOptions: ParsableArguments {
                 """
             )
         }
-        let sockets = context.adminSockets().map { AdminPlace.socket(path: $0) }
+        // Beside a node, the gateways of 'henge-gateway@.service' are reached only with -n.
+        let paths = context.adminSockets()
+        let others = paths.filter { !$0.hasPrefix("/run/henge/gateway-") }
+        let sockets = (others.isEmpty ? paths : others).map { AdminPlace.socket(path: $0) }
         if sockets.count > 1 {
             let choice = sockets.map { "-n \($0)" }.joined(separator: " or ")
             throw CommandError(.usage, "several nodes are running on this machine; pass \(choice)")

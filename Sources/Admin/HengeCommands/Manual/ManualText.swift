@@ -51,6 +51,7 @@ enum ManualText {
     static let files: [Entry] = [
         ("/etc/henge/henge.toml", "The configuration file of 'henge.service'."),
         ("/etc/henge/NAME.toml", "The configuration file of 'henge@NAME.service'."),
+        ("/etc/henge/gateway-NAME.toml", "The configuration file of 'henge-gateway@NAME.service'."),
         ("/run/henge/NAME/admin.sock", "The admin socket of a node. Members of the group 'henge' can use it."),
         (
             "/var/lib/henge/NAME",

@@ -69,7 +69,7 @@ extension CommandContext {
     }
 
     /// Prints a message to standard error. It is wrapped only on a terminal.
-    func remark(_ text: String) {
+    package func remark(_ text: String) {
         let columns = isOutputTerminal && isErrorTerminal ? size().columns : .max
         complain(Line.sentence(text, label: "henge: ", columns: columns).rendered())
     }

@@ -1,5 +1,5 @@
 /// Text measured in the columns of a terminal.
-enum PlainText {
+package enum PlainText {
     /// Unicode's East Asian Wide and Fullwidth, by whole blocks. Overestimating a width never overflows a line.
     private static let wideScalars: [ClosedRange<UInt32>] = [
         0x1100...0x115f, 0x2329...0x232a, 0x2e80...0xa4cf, 0xa960...0xa97f, 0xac00...0xd7a3, 0xf900...0xfaff,
@@ -7,7 +7,7 @@ enum PlainText {
     ]
 
     /// Keys and names are untrusted, so characters that could control a terminal or reorder text are shown as `?`.
-    static func safe(_ text: String) -> String {
+    package static func safe(_ text: String) -> String {
         if text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) { return text }
         let scalars = text.unicodeScalars.map { scalar -> Unicode.Scalar in
             switch scalar.properties.generalCategory {

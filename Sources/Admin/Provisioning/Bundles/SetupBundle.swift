@@ -1,0 +1,136 @@
+import Accounts
+import FoundationEssentials
+import HengeCommands
+import Settings
+
+/// The files for one kind of host: for all nodes, or for the hosts of one application. A value has passed all checks.
+struct SetupBundle {
+    /// What a bundle is for.
+    struct Manifest: Codable, Equatable {
+        var format = SetupBundle.format
+        var cluster: String
+        /// Higher in a later bundle of the same cluster.
+        var revision: Int
+        /// Nil in the nodes' bundle.
+        var application: String?
+        /// The nodes' hosts; nil in an application's bundle.
+        var nodes: [String]?
+    }
+
+    /// The files, by their names in a bundle and in the directory of `henge init`.
+    enum File: String {
+        case nodeSettings = "node.toml"
+        case clusterKey = "cluster.key"
+        case users
+        case tokens
+        case gateways
+        /// The certificate and its key share a file, so that a node never reads one without the other.
+        case certificate = "node.pem"
+        case authority = "ca.pem"
+        case gatewaySettings = "gateway.toml"
+        case gatewayKey = "gateway.key"
+
+        // The settings come last, so that they are installed after the files that they name.
+        static let ofNodes: [File] = [.authority, .certificate, .clusterKey, .tokens, .users, .gateways, .nodeSettings]
+        static let ofApplications: [File] = [.authority, .gatewayKey, .gatewaySettings]
+    }
+
+    private static let format = 1
+    private static let (manifestName, sumsName) = ("bundle.json", "SHA256SUMS")
+
+    let manifest: Manifest
+    let files: [(file: File, text: String)]
+    /// What the settings file says, on any host.
+    let settings: NodeSettings
+
+    /// Throws if a node or gateway would refuse one of the files.
+    ///
+    /// - Parameter read: returns a file's text, and its name for errors.
+    init(_ manifest: Manifest, read: (File) throws -> (name: String, text: String)) throws {
+        var (files, settings) = ([(file: File, text: String)](), NodeSettings.example)
+        for file in manifest.application == nil ? File.ofNodes : File.ofApplications {
+            let (name, text) = try read(file)
+            do {
+                switch file {
+                case .nodeSettings, .gatewaySettings:
+                    settings = try SettingsText(text).resolved(name: name, isGateway: file == .gatewaySettings)
+                case .clusterKey, .gatewayKey: _ = try ClusterKeyText.read(name, text)
+                case .users: _ = try Users(text)
+                case .tokens: _ = try Tokens(text)
+                case .gateways: _ = try GatewayKeys(text)
+                case .certificate: try Certificate(pem: text, name: name).require(PrivateKey(pem: text, name: name))
+                case .authority:
+                    _ = try Certificate(pem: text, name: name)
+                    if text.contains("PRIVATE KEY") {
+                        throw CommandError(.usage, "\(name) has a private key: remove it")
+                    }
+                }
+            } catch let error as UsersError {
+                throw CommandError(.usage, "\(name), \(error)")
+            }
+            files.append((file, text))
+        }
+        (self.manifest, self.files, self.settings) = (manifest, files, settings)
+    }
+
+    init(reading path: String) throws {
+        guard let archive = try Files.bytes(path) else {
+            throw CommandError(.usage, "cannot read \(path): no such file")
+        }
+        do {
+            try self.init(members: TarArchive.unpack(archive))
+        } catch {
+            throw CommandError(
+                .usage,
+                "cannot use \(path): \(error); nothing was changed; copy the bundle again from the directory of 'henge init'"
+            )
+        }
+    }
+
+    private init(members: [String: [UInt8]]) throws {
+        func fault(_ text: String) -> CommandError { CommandError(.usage, text) }
+        guard let described = members[Self.manifestName], let sums = members[Self.sumsName] else {
+            throw fault("it is not a bundle of 'henge init'")
+        }
+        let lines = String(decoding: sums, as: UTF8.self).split(separator: "\n").map(String.init)
+        let actual = members.filter { $0.key != Self.sumsName }.sorted { $0.key < $1.key }
+        for (name, content) in actual where !lines.contains(Self.sumLine(name, content)) {
+            throw fault("'\(name)' does not match \(Self.sumsName)")
+        }
+        guard let manifest = try? JSONDecoder().decode(Manifest.self, from: Data(described)),
+            manifest.format == Self.format
+        else { throw fault("its format is unknown to this release of henge") }
+        if let application = manifest.application { try Names.checkApplication(application) }
+        for host in manifest.nodes ?? [] where try Names.host(host) != host { throw fault("invalid node '\(host)'") }
+        try self.init(manifest) { file in
+            guard let content = members[file.rawValue] else { throw fault("it lacks \(file.rawValue)") }
+            return (file.rawValue, try TextFile.decode(content, name: file.rawValue))
+        }
+        for (name, _) in actual where name != Self.manifestName && !files.contains(where: { $0.file.rawValue == name })
+        {
+            throw fault("'\(name)' does not belong in a bundle")
+        }
+    }
+
+    /// `node.bundle` or `APPLICATION.bundle`.
+    var fileName: String { Self.fileName(application: manifest.application) }
+
+    static func fileName(application: String?) -> String { (application ?? "node") + ".bundle" }
+
+    /// Whether the two differ only in their revisions.
+    func hasContent(of other: SetupBundle) -> Bool {
+        var aligned = other.manifest
+        aligned.revision = manifest.revision
+        return aligned == manifest && files.map(\.text) == other.files.map(\.text)
+    }
+
+    func archive(unixSeconds: Int) throws -> [UInt8] {
+        var members = [Self.manifestName: try Files.json(manifest)]
+        for (file, text) in files { members[file.rawValue] = Array(text.utf8) }
+        let sums = members.sorted { $0.key < $1.key }.map { Self.sumLine($0.key, $0.value) + "\n" }
+        members[Self.sumsName] = Array(sums.joined().utf8)
+        return TarArchive.pack(members, unixSeconds: unixSeconds)
+    }
+
+    private static func sumLine(_ name: String, _ content: [UInt8]) -> String { "\(content.sha256)  \(name)" }
+}

@@ -1,0 +1,236 @@
+import Accounts
+import Encryption
+import FoundationEssentials
+import Glibc
+import HengeCommands
+import Settings
+
+/// The directory of `henge init`. Changes stay in memory until `save`.
+///
+/// Its files are the source of the bundles, and operators may edit them. A change touches only the lines that it concerns.
+struct ClusterDirectory {
+    private typealias File = SetupBundle.File
+
+    static let tokenName = "admin.token"
+    private static let authorityKeyName = "ca.key"
+    private static let (certificateDays, authorityDays) = (730, 3650)
+
+    let path: String
+    private(set) var inventory: Inventory
+    /// As it is on disk; nil for a new cluster.
+    private let saved: Inventory?
+    /// The files to write, by their paths in the directory.
+    private var changed: [String: String] = [:]
+    private var removedApplications: [String] = []
+
+    /// Reads the directory, or prepares a new cluster if it has none. It need not exist yet.
+    ///
+    /// - Parameter port: nil for the cluster's own, or the default.
+    init(path: String, port: Int?) throws {
+        let stored: Inventory? = try Files.decoded("\(path)/\(Inventory.fileName)", remedy: "restore it from a backup")
+        try stored?.validate()
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        guard stored != nil || names.allSatisfy({ $0 == ".\(Inventory.fileName).tmp" }) else {
+            throw CommandError(
+                .usage,
+                "\(path) is not empty, and has no \(Inventory.fileName) of 'henge init': pass another --directory"
+            )
+        }
+        // An interrupted first run has handed out nothing, so it starts again.
+        saved = stored?.revision == 0 ? nil : stored
+        inventory = saved ?? Inventory(port: port ?? Inventory.defaultPort)
+        self.path = path
+        if let port, port != inventory.port {
+            throw CommandError(.usage, "--port is for a new cluster; this one has \(inventory.port)")
+        }
+    }
+
+    var isNew: Bool { saved == nil }
+
+    func password(of application: String) throws -> String {
+        try read("apps/\(application)/password").filter { !$0.isNewline }
+    }
+
+    func certificateExpiry() throws -> Int { try certificate(.certificate).expiry }
+
+    mutating func changeNodes(adding added: [String], removing removed: [String]) throws {
+        let seeds = inventory.seeds
+        try inventory.changeNodes(adding: added, removing: removed)
+        if isNew { return try create() }
+        guard inventory.seeds != seeds else { return }
+        for name in [File.nodeSettings.rawValue] + inventory.applications.map({ Self.name(.gatewaySettings, of: $0) }) {
+            var settings = SettingsText(try read(name))
+            settings.set("cluster.seeds", to: SettingsText.list(inventory.seeds))
+            changed[name] = settings.text
+        }
+    }
+
+    private mutating func create() throws {
+        let token = Tokens.text(of: .random(Tokens.bytes))
+        changed = [
+            File.nodeSettings.rawValue: inventory.nodeSettings,
+            File.clusterKey.rawValue: ClusterKeyText.text(of: Self.newKey()) + "\n",
+            File.users.rawValue: "# Client users: USER TENANT RIGHTS HASH. 'henge user' edits this file.\n",
+            File.gateways.rawValue:
+                "# Keys of gateways: NAME TENANTS RIGHTS KEY. 'henge gateway-key' edits this file.\n",
+            File.tokens.rawValue: "# Tokens for the admin port: NAME ROLE HASH. 'henge token' edits this file.\n"
+                + "\(TokenHolder(name: "admin", role: .admin, token: token))\n",
+            Self.tokenName: token + "\n",
+            Self.authorityKeyName: try PrivateKey().pem(),
+        ]
+    }
+
+    /// Gives the nodes a new key, and a certificate for all their names.
+    ///
+    /// - Returns: false if the operator has put a certificate of another CA there, which stays.
+    mutating func issueCertificate() throws -> Bool {
+        let signer = try PrivateKey(pem: read(Self.authorityKeyName), name: "\(path)/\(Self.authorityKeyName)")
+        let hasCertificate = !isNew && Files.exists("\(path)/\(File.certificate.rawValue)")
+        if hasCertificate, try !certificate(.certificate).isSigned(by: signer) { return false }
+        // The CA keeps its name and key, so clients can trust its previous certificate until that expires.
+        if try isNew || certificate(.authority).expiry < time(nil) + 2 * Self.certificateDays * 86_400 {
+            changed[File.authority.rawValue] = try Certificate(
+                name: "\(inventory.name) CA",
+                .authority,
+                key: signer,
+                signedBy: signer,
+                days: Self.authorityDays
+            ).pem()
+        }
+        let (authority, key) = (try certificate(.authority), try PrivateKey())
+        try authority.require(signer)
+        let hosts = inventory.nodes + ["localhost", "127.0.0.1"].filter { !inventory.nodes.contains($0) }
+        let issued = try Certificate(
+            name: inventory.name,
+            .server(hosts: hosts, issuer: authority),
+            key: key,
+            signedBy: signer,
+            days: Self.certificateDays
+        )
+        changed[File.certificate.rawValue] = try issued.pem() + key.pem()
+        return true
+    }
+
+    mutating func add(application name: String) throws {
+        // An interrupted run may have left the application's lines. Any others are the operator's.
+        let isLeftOver = Files.exists("\(path)/apps/\(name)")
+        for file in [File.users, .gateways] {
+            let lines = try lines(of: file)
+            guard isLeftOver || !lines.contains(where: { AccessLine.fields($0).first == name[...] }) else {
+                throw CommandError(
+                    .usage,
+                    "\(path)/\(file.rawValue) has an entry \(name) already: remove it, or choose another name"
+                )
+            }
+        }
+        let (password, key) = ([UInt8].random(16).hexadecimal, Self.newKey())
+        guard let hash = PasswordHash(of: Array(password.utf8), salt: .random(PasswordHash.saltBytes)) else {
+            throw CommandError(.failed, "not enough memory to hash the password")
+        }
+        let credential = Credential(user: User(name: name, tenant: name, rights: .all), password: hash)
+        let gateway = try GatewayKey(name: name, tenants: name, rights: "read,write,flush", material: key.material)
+        for (file, line) in [(File.users, credential.description), (.gateways, gateway.line)] {
+            try replaceLines(of: file, with: [line]) { $0.first == name[...] }
+        }
+        changed["apps/\(name)/password"] = password + "\n"
+        changed[Self.name(.gatewayKey, of: name)] = ClusterKeyText.text(of: key) + "\n"
+        changed[Self.name(.gatewaySettings, of: name)] = try inventory.add(application: name)
+    }
+
+    /// Also revokes the users and gateway keys that the operator has added for its tenant alone.
+    mutating func remove(application name: String) throws {
+        guard inventory.applications.contains(name) || Files.exists("\(path)/apps/\(name)") else {
+            let known = inventory.applications.isEmpty ? "none" : inventory.applications.joined(separator: ", ")
+            throw CommandError(.usage, "the cluster has no application \(name); it has \(known)")
+        }
+        for file in [File.users, .gateways] {
+            try replaceLines(of: file, with: []) { $0.prefix(2).contains(name[...]) }
+        }
+        inventory.remove(application: name)
+        removedApplications.append(name)
+    }
+
+    /// Checks all files, and then writes the changes and the bundles that differ.
+    ///
+    /// - Returns: all bundles, the nodes' first, and whether each one is new.
+    mutating func save() throws -> [(bundle: SetupBundle, isNew: Bool)] {
+        let bundles = try ([nil] + inventory.applications).map { application in
+            let made = try bundle(for: application)
+            let present = try? SetupBundle(reading: "\(path)/\(made.fileName)")
+            return (bundle: made, isNew: present?.hasContent(of: made) != true)
+        }
+        for application in inventory.applications { _ = try password(of: application) }
+        let inventoryPath = "\(path)/\(Inventory.fileName)"
+        if isNew {
+            guard chmod(path, 0o700) == 0 else {
+                throw CommandError(.usage, "cannot make \(path) private: pass a --directory that belongs to you")
+            }
+            try Files.write(Files.json(inventory), to: inventoryPath)
+        }
+        // An application's directory comes first and goes last, because it marks the lines that a run may replace.
+        if !inventory.applications.isEmpty { try Files.makeDirectory("\(path)/apps") }
+        for application in inventory.applications { try Files.makeDirectory("\(path)/apps/\(application)") }
+        for (name, text) in changed.sorted(by: { $0.key < $1.key }) {
+            try Files.write(Array(text.utf8), to: "\(path)/\(name)")
+        }
+        if isNew || bundles.contains(where: \.isNew) { inventory.revision += 1 }
+        if inventory != saved { try Files.write(Files.json(inventory), to: inventoryPath) }
+        for (bundle, isNew) in bundles where isNew {
+            try Files.write(bundle.archive(unixSeconds: time(nil)), to: "\(path)/\(bundle.fileName)")
+        }
+        for application in removedApplications {
+            try Files.remove("\(path)/\(SetupBundle.fileName(application: application))")
+            try Files.remove("\(path)/apps/\(application)")
+        }
+        return bundles
+    }
+
+    private func bundle(for application: String?) throws -> SetupBundle {
+        let manifest = SetupBundle.Manifest(
+            cluster: inventory.name,
+            revision: inventory.revision + 1,
+            application: application,
+            nodes: application == nil ? inventory.nodes : nil
+        )
+        return try SetupBundle(manifest) { file in
+            let name = Self.name(file, of: application)
+            return ("\(path)/\(name)", try read(name))
+        }
+    }
+
+    private static func name(_ file: File, of application: String?) -> String {
+        guard let application, file != .authority else { return file.rawValue }
+        return "apps/\(application)/\(file.rawValue)"
+    }
+
+    private static func newKey() -> ClusterKey {
+        var random = SystemRandomNumberGenerator()
+        return ClusterKey(using: &random)
+    }
+
+    private func read(_ name: String) throws -> String {
+        if let text = changed[name] { return text }
+        guard let bytes = try Files.bytes("\(path)/\(name)") else {
+            throw CommandError(.usage, "\(path)/\(name) is missing: restore it; nothing was changed")
+        }
+        return try TextFile.decode(bytes, name: "\(path)/\(name)")
+    }
+
+    private func certificate(_ file: File) throws -> Certificate {
+        try Certificate(pem: read(file.rawValue), name: "\(path)/\(file.rawValue)")
+    }
+
+    private func lines(of file: File) throws -> [Substring] {
+        let lines = try read(file.rawValue).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        return lines.last == "" ? lines.dropLast() : lines
+    }
+
+    private mutating func replaceLines(
+        of file: File,
+        with added: [String],
+        where isReplaced: (_ fields: [Substring]) -> Bool
+    ) throws {
+        let kept = try lines(of: file).filter { !isReplaced(AccessLine.fields($0)) }.map(String.init)
+        changed[file.rawValue] = (kept + added).joined(separator: "\n") + "\n"
+    }
+}

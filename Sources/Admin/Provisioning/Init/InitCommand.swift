@@ -1,0 +1,166 @@
+import ArgumentParser
+import ClusterCore
+import FoundationEssentials
+import HengeCommands
+import Settings
+
+/// Creates or changes the directory from which a cluster is set up.
+struct InitCommand: ContextCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "init",
+        abstract: "Create the settings, keys and certificates of a secured cluster, or change them.",
+        discussion: """
+            Example, for three nodes and two applications:
+
+              henge init cache1 cache2 cache3 --app shop --app blog
+
+            Writes a private directory with a bundle for the nodes and one for each application, which 'henge setup' \
+            installs. It contacts no host. Run it again to add or remove nodes and applications, to renew the \
+            certificate, or to update the bundles after you have edited a file in the directory. All else is kept.
+            """
+    )
+
+    private static let defaultDirectory = "henge-cluster"
+
+    @Argument(help: ArgumentHelp("host names or IP addresses of nodes to add", valueName: "HOST"))
+    var hosts: [String] = []
+    @Option(
+        name: .customLong("app"),
+        help: ArgumentHelp(
+            "add an application, with its own tenant, user and gateway key; repeatable",
+            valueName: "NAME"
+        )
+    ) var applications: [String] = []
+    @Option(
+        name: .customLong("remove-app"),
+        help: ArgumentHelp("revoke an application's users and gateway keys; repeatable", valueName: "NAME")
+    ) var removedApplications: [String] = []
+    @Option(
+        name: .customLong("remove-node"),
+        help: ArgumentHelp("drop a drained node from the seeds and the certificate; repeatable", valueName: "HOST")
+    ) var removedHosts: [String] = []
+    @Flag(help: "issue a new certificate for the nodes, valid for two years; clients keep their CA certificate")
+    var renew = false
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp(
+            "the cluster's directory; defaults to the working directory if it is one, otherwise to '\(defaultDirectory)'",
+            valueName: "DIR"
+        ),
+        completion: .directory
+    ) var directory: String?
+    @Option(
+        help: ArgumentHelp(
+            "for a new cluster: move all ports, as if \(Inventory.defaultPort) were this number",
+            valueName: "PORT"
+        )
+    ) var port: Int?
+
+    func validate() throws {
+        if let port, !Inventory.portRange.contains(port) {
+            throw ValidationError("--port must be from 1 to \(Inventory.portRange.upperBound)")
+        }
+        if directory == "" { throw ValidationError("--directory is empty") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let (added, removed) = (try Self.hosts(hosts), try Self.hosts(removedHosts))
+        for name in applications + removedApplications { try Names.checkApplication(name) }
+        if let both = added.first(where: removed.contains) ?? applications.first(where: removedApplications.contains) {
+            throw CommandError(.usage, "\(both) cannot be added and removed in one run")
+        }
+        let path =
+            directory ?? (Files.exists("node.toml") && Files.exists(Inventory.fileName) ? "." : Self.defaultDirectory)
+        if !Files.exists("\(path)/\(Inventory.fileName)") {
+            guard !added.isEmpty, removed.isEmpty, removedApplications.isEmpty, !renew else {
+                throw CommandError(
+                    .usage,
+                    """
+                    \(path) has no cluster: pass the --directory of an existing one, or create one with a command such \
+                    as 'henge init cache1 cache2 cache3 --app shop'
+                    """
+                )
+            }
+            // Invalid arguments leave no directory behind.
+            var trial = Inventory(port: Inventory.defaultPort)
+            try trial.changeNodes(adding: added, removing: [])
+            try Files.makeDirectory(path)
+        }
+        try Files.locking(path) {
+            var cluster = try ClusterDirectory(path: path, port: port)
+            let before = cluster.inventory
+            try cluster.changeNodes(adding: added, removing: removed)
+            if try (renew || cluster.inventory.nodes != before.nodes) && !cluster.issueCertificate() {
+                let problem = "\(path)/node.pem is from another CA: replace it yourself, or remove it and pass --renew"
+                if renew { throw CommandError(.refused, problem) }
+                context.remark("warning: \(problem)")
+            }
+            for name in removedApplications { try cluster.remove(application: name) }
+            for name in applications where !cluster.inventory.applications.contains(name) {
+                try cluster.add(application: name)
+            }
+            let bundles = try cluster.save()
+            context.output(try summary(of: cluster, bundles).map { PlainText.safe($0) + "\n" }.joined())
+        }
+        return .done
+    }
+
+    /// Commas separate hosts too, as they do in `--seeds`.
+    private static func hosts(_ arguments: [String]) throws -> [String] {
+        try arguments.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
+            .map { try Names.host(String($0)) }
+    }
+
+    private func summary(
+        of cluster: ClusterDirectory,
+        _ bundles: [(bundle: SetupBundle, isNew: Bool)]
+    ) throws -> [String] {
+        let (path, nodes) = (cluster.path, cluster.inventory.nodes)
+        let hasChanged = bundles.contains(where: \.isNew)
+        var lines = [
+            "\(cluster.isNew ? "Created" : hasChanged ? "Updated" : "Kept") the cluster \(cluster.inventory.name) in \(path).",
+            "Keep this directory private, and back it up: later changes need it.",
+            "",
+            "nodes        \(nodes.joined(separator: " "))",
+            "certificate  valid until \(Self.date(try cluster.certificateExpiry())); clients trust \(path)/ca.pem",
+            "admin token  \(path)/\(ClusterDirectory.tokenName)",
+        ]
+        let settings = bundles[0].bundle.settings
+        let port = (settings.tlsListen + settings.clientListen).first?.port ?? 0
+        let servers = nodes.map { HostAndPort(host: $0, port: port).description }.joined(separator: ",")
+        for (bundle, _) in bundles {
+            guard let name = bundle.manifest.application else { continue }
+            lines += [
+                "", "application  \(name)",
+                "  servers    \(servers)\(settings.tlsListen.isEmpty ? "" : " (TLS)")",
+                "  user       \(name)",
+                "  password   \(try cluster.password(of: name))",
+                "  gateway    \(bundle.settings.clientText) (on its own hosts, without a login)",
+            ]
+        }
+        if bundles.count == 1 { lines += ["", "No client can log in until you add an application with --app NAME."] }
+        lines += [
+            "",
+            hasChanged ? "Next, copy these bundles from \(path) and run:" : "No bundle has changed. To install them:",
+        ]
+        for (bundle, isNew) in bundles where isNew || !hasChanged {
+            if let name = bundle.manifest.application {
+                lines.append("  sudo henge setup \(bundle.fileName)    # on each host of \(name)")
+            } else if nodes.allSatisfy(Names.isLoopback) {
+                lines += nodes.map {
+                    "  henge setup \(bundle.fileName) --node \($0) --directory ~/henge-\($0) --detach"
+                }
+            } else {
+                lines.append("  sudo henge setup \(bundle.fileName)    # on each node")
+            }
+        }
+        for name in removedApplications {
+            lines.append("  sudo systemctl disable --now henge-gateway@\(name)    # on each host of \(name)")
+        }
+        return lines
+    }
+
+    private static func date(_ unixSeconds: Int) -> String {
+        String(Date(timeIntervalSince1970: Double(unixSeconds)).ISO8601Format().prefix { $0 != "T" })
+    }
+}

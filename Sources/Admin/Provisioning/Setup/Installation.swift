@@ -1,0 +1,147 @@
+import HengeCommands
+import Settings
+
+/// What installing a bundle changes on this machine. Making one changes nothing.
+struct Installation {
+    /// What the previous run has installed. It is written last, so an interrupted run leaves the previous one.
+    struct Record: Codable, Equatable {
+        var cluster: String
+        /// The highest that has been installed.
+        var revision: Int
+        /// The node's host; nil for a gateway.
+        var node: String?
+        /// The SHA-256 of each file as it was written, by its name in the bundle.
+        var files: [String: String]
+
+        static func read(_ instance: Instance) throws -> Record? {
+            try Files.decoded(instance.recordPath, remedy: "remove it, and 'henge setup' asks about each file")
+        }
+    }
+
+    /// What happens to one file.
+    struct Step {
+        enum Action: Equatable {
+            case none
+            case create
+            case update
+            /// The content is right, but the owner, group or mode is not.
+            case restrict
+            /// Only the operator can decide, for this reason.
+            case ask(String)
+            /// The operator has chosen the bundle's file.
+            case replace
+            /// The operator has chosen the present file.
+            case keep
+        }
+
+        let file: SetupBundle.File
+        let path: String
+        let access: Files.Access
+        let content: [UInt8]
+        let present: [UInt8]?
+        fileprivate(set) var action: Action
+
+        /// Where a replaced file is kept.
+        var backupPath: String { path + ".replaced" }
+    }
+
+    private let instance: Instance
+    private let previous: Record?
+    private var record: Record
+    private(set) var steps: [Step] = []
+
+    /// Throws if the machine has this node or gateway for another cluster.
+    init(_ bundle: SetupBundle, into instance: Instance, previous: Record?, node: LocalNode?) throws {
+        let manifest = bundle.manifest
+        (self.instance, self.previous) = (instance, previous)
+        record = Record(cluster: manifest.cluster, revision: manifest.revision, node: node?.host, files: [:])
+        if let previous, previous.cluster != manifest.cluster {
+            throw CommandError(
+                .refused,
+                """
+                the bundle is for the cluster \(manifest.cluster), but \(instance.title) here belongs to \
+                \(previous.cluster); nothing was changed; to move it, stop it and remove \(instance.recordPath)\
+                \(instance.application == nil ? " and its data directory" : "")
+                """
+            )
+        }
+        for (file, text) in bundle.files {
+            let path = instance.path(of: file)
+            let content = Array(
+                (path == instance.settingsPath ? instance.localized(text, of: bundle, node: node) : text).utf8
+            )
+            // Applications verify the nodes with the CA's certificate.
+            let access = file == .authority ? Files.Access(mode: 0o644) : instance.secret
+            var step = Step(
+                file: file,
+                path: path,
+                access: access,
+                content: content,
+                present: try Files.bytes(path),
+                action: .none
+            )
+            step.action = action(for: step)
+            steps.append(step)
+        }
+    }
+
+    private func action(for step: Step) -> Step.Action {
+        guard let present = step.present else { return .create }
+        if present == step.content { return Files.has(step.access, step.path) ? .none : .restrict }
+        guard let previous, let written = previous.files[step.file.rawValue] else {
+            let isSample = SettingsText(String(decoding: present, as: UTF8.self)).isUnusedSample
+            return isSample ? .update : .ask("was not written by 'henge setup'")
+        }
+        guard present.sha256 == written else { return .ask("has changed since 'henge setup' wrote it") }
+        // An older bundle may still have a user or a key that has been revoked.
+        return record.revision < previous.revision ? .ask("is from a newer bundle than this one") : .update
+    }
+
+    /// Answers the open questions.
+    mutating func decide(_ replaces: (_ path: String, _ reason: String) throws -> Bool) rethrows {
+        for (index, step) in steps.enumerated() {
+            if case .ask(let reason) = step.action {
+                steps[index].action = try replaces(step.path, reason) ? .replace : .keep
+            }
+        }
+    }
+
+    /// The settings that the process has afterwards. Throws if it would not start with them.
+    func settings(on host: HostFacts) throws -> NodeSettings {
+        let bytes = steps.last.flatMap { $0.action == .keep ? $0.present : $0.content } ?? []
+        return try instance.settings(TextFile.decode(bytes, name: instance.settingsPath), on: host)
+    }
+
+    /// Throws if the data directory is that of a node with another key, which would never join the bundle's cluster.
+    func requireOwnData(_ settings: NodeSettings) throws {
+        guard previous == nil, let key = steps.first(where: { $0.file == .clusterKey }), key.present != key.content,
+            Files.exists(settings.dataDirectory + "/node.json")
+        else { return }
+        throw CommandError(
+            .refused,
+            """
+            \(settings.dataDirectory) has the data of a node that 'henge setup' did not install; nothing was changed; to \
+            replace that node, drain or stop it, and remove the directory
+            """
+        )
+    }
+
+    /// Writes the files, and reports each step when it is done.
+    mutating func carryOut(report: (Step) -> Void) throws {
+        for step in steps {
+            switch step.action {
+            case .ask: preconditionFailure("\(step.path) is undecided")
+            case .none, .keep: break
+            case .create, .update, .restrict: try Files.write(step.content, to: step.path, step.access)
+            case .replace:
+                try Files.write(step.present ?? [], to: step.backupPath)
+                try Files.write(step.content, to: step.path, step.access)
+            }
+            let name = step.file.rawValue
+            record.files[name] = step.action == .keep ? previous?.files[name] : step.content.sha256
+            report(step)
+        }
+        record.revision = max(record.revision, previous?.revision ?? 0)
+        if record != previous { try Files.write(Files.json(record), to: instance.recordPath) }
+    }
+}

@@ -1,0 +1,169 @@
+import ArgumentParser
+import HengeCommands
+import Settings
+
+/// Installs a bundle on this machine.
+struct SetupCommand: ContextCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "setup",
+        abstract: "Install a bundle of 'henge init', and start or reload its node or gateway.",
+        discussion: """
+            Installs the files in /etc/henge, enables the package's unit, and waits until the node or gateway serves. A \
+            running one is reloaded, and restarted in place if a setting needs that. The command can be repeated.
+
+            It asks before it replaces a file that it did not write, that has changed since, or that is from a newer \
+            bundle. Without a terminal it refuses instead (exit code 4), unless you pass --yes or --keep. A damaged \
+            bundle, or one of another cluster, changes nothing.
+            """
+    )
+
+    @Argument(help: "node.bundle, or an application's bundle", completion: .file(extensions: ["bundle"]))
+    var bundle: String
+    @Option(
+        name: .shortAndLong,
+        help: ArgumentHelp(
+            "install into this directory and start a background process, without root and systemd",
+            valueName: "DIR"
+        ),
+        completion: .directory
+    ) var directory: String?
+    @Option(
+        help: ArgumentHelp(
+            "which of the bundle's nodes this is; by default, the one with this machine's name or address",
+            valueName: "HOST"
+        )
+    ) var node: String?
+    @Flag(help: "print what would be done, and change nothing") var dryRun = false
+    @Flag(name: .shortAndLong, help: "replace such files without asking; each is kept as FILE.replaced") var yes = false
+    @Flag(help: "keep such files without asking, and install the others") var keep = false
+    @Flag(help: "only install the files; do not start or reload the process") var noStart = false
+    @Flag(help: "do not wait until the process serves") var detach = false
+    @Option(help: ArgumentHelp("stop waiting after this long; the process keeps running", valueName: "TIME"))
+    var timeout = "5m"
+
+    func validate() throws {
+        if yes, keep { throw ValidationError("--yes and --keep cannot be combined") }
+        if directory == "" { throw ValidationError("--directory is empty") }
+    }
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        guard let seconds = Units.seconds(timeout), (1...1_000_000).contains(seconds) else {
+            throw CommandError(.usage, "--timeout: '\(timeout)' is not a duration such as 30s, 5m or 1h")
+        }
+        let bundle = try SetupBundle(reading: bundle)
+        let instance = try Instance(application: bundle.manifest.application, directory: directory)
+        if !dryRun, !Files.exists(instance.directory) {
+            // A refusal leaves no directory behind.
+            _ = try plan(bundle, instance, seconds: seconds, context)
+            try Files.makeDirectory(instance.directory, mode: instance.isPackaged ? 0o755 : 0o700)
+        }
+        let started: (activation: Activation, wasRunning: Bool)? = try Files.locking(instance.directory) {
+            var (installation, activation) = try plan(bundle, instance, seconds: seconds, context)
+            func say(_ line: String?) { if let line { context.output(PlainText.safe(line) + "\n") } }
+            if installation.steps.allSatisfy({ $0.action == .none }) {
+                say("the files in \(instance.directory) are up to date")
+            }
+            guard !dryRun else {
+                for step in installation.steps { say(line(for: step)) }
+                say(try activation.map { "would \(try $0.isRunning() ? "reload" : "start") \($0.supervisor.name)" })
+                return nil
+            }
+            try installation.carryOut { say(line(for: $0)) }
+            return try activation.map { ($0, try $0.start()) }
+        }
+        guard let (activation, wasRunning) = started else { return .done }
+        if wasRunning { try await activation.reload() }
+        if !detach { try await activation.waitUntilServing() }
+        return .done
+    }
+
+    /// Makes all checks and decisions. There is no activation with `--no-start`.
+    private func plan(
+        _ bundle: SetupBundle,
+        _ instance: Instance,
+        seconds: Int,
+        _ context: CommandContext
+    ) throws -> (Installation, Activation?) {
+        let previous = try Installation.Record.read(instance)
+        let isForeign = previous.map { $0.cluster != bundle.manifest.cluster } ?? false
+        let local = isForeign ? nil : try localNode(of: bundle, previous: previous?.node, context)
+        var installation = try Installation(bundle, into: instance, previous: previous, node: local)
+        try installation.requireOwnData(installation.settings(on: context.host))
+        try decide(&installation, context)
+        let settings = try installation.settings(on: context.host)
+        guard !noStart else { return (installation, nil) }
+        let activation = Activation(
+            instance: instance,
+            settings: settings,
+            supervisor: instance.isPackaged
+                ? try SystemdUnit(instance, environment: context.environment)
+                : BackgroundProcess(instance, environment: context.environment),
+            context: context,
+            deadline: .now + .seconds(seconds)
+        )
+        if try !activation.isRunning() { try activation.requireFreePorts() }
+        return (installation, activation)
+    }
+
+    private func localNode(of bundle: SetupBundle, previous: String?, _ context: CommandContext) throws -> LocalNode? {
+        guard bundle.manifest.application == nil else {
+            if node != nil {
+                throw CommandError(.usage, "--node is for node.bundle, and this is an application's bundle")
+            }
+            return nil
+        }
+        let nodes = bundle.manifest.nodes ?? []
+        let local = try LocalNode(among: nodes, given: node, previous: previous, hostName: context.host.name)
+        // Files that are only installed may be meant for another machine, such as an image.
+        guard local != nil || noStart || dryRun else {
+            throw CommandError(
+                .refused,
+                """
+                this machine, \(context.host.name), is none of the bundle's nodes (\(nodes.joined(separator: ", "))); \
+                nothing was changed; add it with 'henge init HOST', or pass --node HOST if it is one of them
+                """
+            )
+        }
+        if local == nil {
+            context.remark("warning: this machine is none of the bundle's nodes; pass --node HOST if it is")
+        }
+        return local
+    }
+
+    private func decide(_ installation: inout Installation, _ context: CommandContext) throws {
+        if yes || keep { return installation.decide { _, _ in yes } }
+        if dryRun { return }
+        guard context.isInputTerminal, context.isOutputTerminal else {
+            var conflicts: [String] = []
+            installation.decide { path, reason in
+                conflicts.append("\(path) \(reason)")
+                return false
+            }
+            if conflicts.isEmpty { return }
+            throw CommandError(
+                .refused,
+                """
+                \(conflicts.joined(separator: "; ")); nothing was changed, because replacing a file can undo a \
+                revocation; pass --yes to replace, or --keep to install only the other files
+                """
+            )
+        }
+        try installation.decide { path, reason in
+            context.output(PlainText.safe("\(path) \(reason). Replace it? [y/N] "))
+            guard let answer = context.readAnswer() else { throw CommandError(.failed, "aborted; nothing was changed") }
+            return ["y", "yes"].contains(answer.lowercased())
+        }
+    }
+
+    private func line(for step: Installation.Step) -> String? {
+        switch step.action {
+        case .none: nil
+        case .create: "\(dryRun ? "would create" : "created") \(step.path)"
+        case .update: "\(dryRun ? "would update" : "updated") \(step.path)"
+        case .restrict: "\(dryRun ? "would correct" : "corrected") the owner and mode of \(step.path)"
+        case .ask(let reason): "would ask before replacing \(step.path), which \(reason)"
+        case .replace: "\(dryRun ? "would replace" : "replaced") \(step.path), with a copy in \(step.backupPath)"
+        case .keep: "\(dryRun ? "would keep" : "kept") \(step.path), which differs from the bundle"
+        }
+    }
+}

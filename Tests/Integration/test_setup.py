@@ -1,0 +1,473 @@
+"""`henge init`, and `henge setup` into directories: without root and systemd."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import hashlib
+import io
+import json
+import os
+import pathlib
+import pty
+import random
+import re
+import shutil
+import signal
+import socket
+import ssl
+import subprocess
+import tarfile
+import tempfile
+import time
+import tomllib
+
+import support
+from harness import nodes, ports
+from support import ClusterTest
+from test_users import Talk
+
+NODE_FILES = {"node.toml", "cluster.key", "users", "tokens", "gateways", "node.pem", "ca.pem"}
+DESCRIPTION = {"bundle.json", "SHA256SUMS"}
+
+
+def applications(output: str) -> dict[str, dict[str, str]]:
+    """What `henge init` prints about each application."""
+    found = re.findall(r"^application +(\S+)\n((?:  .*\n)+)", output, re.M)
+    return {name: dict(re.findall(r"^  (\w+) +(\S+)", text, re.M)) for name, text in found}
+
+
+def members(bundle: pathlib.Path) -> dict[str, bytes]:
+    with tarfile.open(bundle) as archive:
+        return {member.name: archive.extractfile(member).read() for member in archive}
+
+
+def packed(files: dict[str, bytes], *more: tarfile.TarInfo) -> bytes:
+    """An archive with correct checksums."""
+    files = {name: content for name, content in files.items() if name != "SHA256SUMS"}
+    sums = "".join(f"{hashlib.sha256(content).hexdigest()}  {name}\n" for name, content in files.items())
+    result = io.BytesIO()
+    with tarfile.open(fileobj=result, mode="w", format=tarfile.USTAR_FORMAT) as archive:
+        for name, content in {**files, "SHA256SUMS": sums.encode()}.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            archive.addfile(member, io.BytesIO(content))
+        for member in more:
+            archive.addfile(member)
+    return result.getvalue()
+
+
+def snapshot(directory: pathlib.Path) -> dict[str, tuple[bytes, int, int]]:
+    """It differs if a file was written, even with the same content."""
+    return {
+        str(path.relative_to(directory)): (path.read_bytes() if path.is_file() else b"", status.st_mode, status.st_ino)
+        for path in directory.rglob("*")
+        for status in [path.lstat()]
+    }
+
+
+class Directories(ClusterTest):
+    def setUp(self) -> None:
+        self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-setup-")))
+        self.source, self.host = self.top / "henge-cluster", self.top / "host"
+
+    def henge(self, *arguments: object, code: int = 0) -> str:
+        """All that it prints. No mode may depend on the umask."""
+        command = [support.henge, *map(str, arguments)]
+        done = subprocess.run(command, input="", capture_output=True, text=True, timeout=180, umask=0, cwd=self.top)
+        self.assertEqual(done.returncode, code, f"{arguments}: {done.stdout}{done.stderr}")
+        return done.stdout + done.stderr
+
+    def init(self, *arguments: str) -> str:
+        """Its nodes are addresses, so that no test asks a name server."""
+        return self.henge("init", "127.0.0.1", *arguments)
+
+    def install(self, bundle: object, *arguments: str, code: int = 0) -> str:
+        return self.henge("setup", self.source / str(bundle), "-d", self.host, "--no-start", *arguments, code=code)
+
+    @contextlib.contextmanager
+    def unchanged(self, directory: pathlib.Path):
+        before = snapshot(directory)
+        yield
+        self.assertEqual(snapshot(directory), before)
+
+    def changed_by(self, *arguments: str) -> set[str]:
+        before = snapshot(self.source)
+        self.henge("init", *arguments)
+        after = snapshot(self.source)
+        return {name for name in {*before, *after} if before.get(name) != after.get(name)} - {"cluster.json"}
+
+
+class InitTest(Directories):
+    def verify(self, host: str, authority: pathlib.Path | None = None) -> bool:
+        """Whether a strict client accepts the nodes' certificate for that host."""
+        command = [
+            "openssl",
+            "verify",
+            "-x509_strict",
+            "-purpose",
+            "sslserver",
+            "-CAfile",
+            authority or self.source / "ca.pem",
+        ]
+        command += ["-verify_hostname" if host[0].isalpha() else "-verify_ip", host, self.source / "node.pem"]
+        return subprocess.run(command, capture_output=True).returncode == 0
+
+    def test_each_bundle_holds_only_its_own_secrets(self) -> None:
+        said = self.henge("init", "cache1", "Cache2.example.test.,192.0.2.3", "--app", "shop", "--app", "blog")
+        printed = applications(said)
+        self.assertEqual(printed["shop"]["servers"], "cache1:11214,cache2.example.test:11214,192.0.2.3:11214")
+        self.assertEqual([printed[name]["gateway"] for name in printed], ["127.0.0.1:11221", "127.0.0.1:11223"])
+        self.assertIn("sudo henge setup node.bundle", said)
+        for path in [self.source, *self.source.rglob("*")]:
+            self.assertEqual(path.stat().st_mode & 0o777, 0o700 if path.is_dir() else 0o600, path)
+        self.assertEqual(
+            [self.verify(host) for host in ("cache2.example.test", "192.0.2.3", "web")], [True, True, False]
+        )
+
+        def secret(name: str) -> bytes:
+            return max((self.source / name).read_bytes().splitlines()[-3:], key=len)
+
+        nowhere = [secret("ca.key"), secret("admin.token"), *(each["password"].encode() for each in printed.values())]
+        self.assertEqual(set(members(self.source / "node.bundle")), NODE_FILES | DESCRIPTION)
+        for text in nowhere:
+            self.assertNotIn(text, (self.source / "node.bundle").read_bytes())
+        for name, other in (("shop", "blog"), ("blog", "shop")):
+            bundle = self.source / f"{name}.bundle"
+            self.assertEqual(set(members(bundle)), {"gateway.toml", "gateway.key", "ca.pem"} | DESCRIPTION)
+            for text in (*nowhere, secret("cluster.key"), secret(f"apps/{other}/gateway.key"), b"PRIVATE KEY"):
+                self.assertNotIn(text, bundle.read_bytes())
+            self.assertNotIn(other.encode(), members(bundle)["gateway.toml"] + members(bundle)["bundle.json"])
+            for file in ("users", "gateways"):
+                self.assertRegex((self.source / file).read_text(), rf"(?m)^{name} {name} ")
+        subprocess.run(
+            "tar -xf henge-cluster/node.bundle && sha256sum --quiet -c SHA256SUMS", shell=True, cwd=self.top, check=True
+        )
+
+    def test_another_run_changes_only_what_it_is_asked_to(self) -> None:
+        first = self.henge("init", "cache1", "cache2", "cache3", "--app", "shop")
+        self.assertEqual(self.changed_by("cache1", "cache2", "cache3", "--app", "shop"), set())
+        self.assertEqual(self.changed_by("cache4"), {"node.pem", "node.bundle"})
+        self.assertTrue(self.verify("cache4"))
+        self.assertEqual(self.changed_by("--renew"), {"node.pem", "node.bundle"})
+        self.assertTrue(self.verify("cache1"))
+        # The operator's own edits reach the bundle, and stay.
+        self.henge("user", "add", "reports", "--no-password", "--tenant", "blog", "--users-file", self.source / "users")
+        self.henge("user", "add", "audit", "--no-password", "--users-file", self.source / "users")
+        settings = self.source / "node.toml"
+        text = re.sub(r"seeds = \[(.*)\]", r"seeds = [  # three\n  \1,\n]", settings.read_text())
+        settings.write_text(text.replace('"50%"', '"1G"  # mine'), newline="\r\n")
+        blog = {"users", "gateways", "node.bundle", "blog.bundle", "apps/blog"}
+        blog |= {f"apps/blog/{name}" for name in ("password", "gateway.key", "gateway.toml")}
+        self.assertEqual(self.changed_by("--app", "blog"), blog)
+        self.assertEqual(self.changed_by("--remove-app", "blog"), blog)
+        self.changed_by("--remove-node", "cache2")
+        files = members(self.source / "node.bundle")
+        self.assertEqual(re.findall(rb"(?m)^\w+", files["users"] + files["gateways"]), [b"shop", b"audit", b"shop"])
+        self.assertIn(b'"1G"  # mine', files["node.toml"])
+        for text in (files["node.toml"], members(self.source / "shop.bundle")["gateway.toml"]):
+            self.assertIn(b'seeds = ["cache1:11212", "cache3:11212", "cache4:11212"]\n', text)
+        self.assertFalse(self.verify("cache2"))
+        printed = applications(self.henge("init", "--app", "wiki"))
+        self.assertEqual(printed["shop"]["password"], applications(first)["shop"]["password"])
+        self.assertEqual(printed["wiki"]["gateway"], "127.0.0.1:11225", "the port of blog is not reused")
+
+    def test_a_renewal_extends_an_expiring_ca_and_keeps_a_certificate_of_another(self) -> None:
+        self.init()
+        authority, old = self.source / "ca.pem", self.top / "old.pem"
+        subprocess.run(
+            ["openssl", "x509", "-in", authority, "-key", self.source / "ca.key", "-days", "9", "-out", old], check=True
+        )
+        shutil.copy(old, authority)
+        self.assertIn("ca.pem", self.changed_by("--renew"))
+        self.assertTrue(self.verify("localhost") and self.verify("localhost", old))
+        self.init("-d", "other")
+        shutil.copy(self.top / "other/node.pem", self.source)
+        with self.unchanged(self.source):
+            self.assertIn("another CA", self.henge("init", "--renew", code=4))
+
+    def test_odd_arguments_leave_nothing_behind(self) -> None:
+        hosts = (
+            "",
+            "a b",
+            "a:11211",
+            "../a",
+            "a,DNS:b",
+            'a"',
+            "0.0.0.0",
+            "10.0.0.256",
+            "*.test",
+            "é",
+            "a" * 64,
+            "a\x1b[2J",
+        )
+        names = ("", "node", "default", "../a", "a.b", "Shop", "a b", "a\nb", "a=1", "%i", "a" * 33)
+        for arguments in (
+            *([host] for host in hosts),
+            *(["cache1", f"--app={name}"] for name in names),
+            [],
+            ["--renew"],
+            ["cache1", "localhost"],
+            ["cache1", "--port", "65535"],
+        ):
+            said = self.henge("init", *arguments, code=2)
+            self.assertRegex(said, r"\Ahenge: [^\n\x1b]+\n\Z")
+        self.assertEqual(os.listdir(self.top), [])
+
+    def test_a_mistake_in_the_directory_changes_nothing(self) -> None:
+        (self.top / "notes").write_text("mine")
+        with self.unchanged(self.top):
+            self.assertIn("is not empty", self.henge("init", "cache1", "-d", ".", code=2))
+        self.init()
+        self.henge("user", "add", "mine", "--no-password", "--users-file", self.source / "users")
+        with self.unchanged(self.source):
+            for arguments, words in (
+                (["--remove-app", "shpo"], "no application shpo"),
+                (["--remove-node", "127.0.0.1"], "needs 1 to"),
+                (["--app", "mine"], "has an entry mine"),
+                (["--port", "12000"], "for a new cluster"),
+            ):
+                self.assertIn(words, self.henge("init", *arguments, code=2))
+        for name, damaged in (
+            ("node.toml", "memroy = 1"),
+            ("users", "x"),
+            ("cluster.key", None),
+            ("cluster.json", "{"),
+        ):
+            file, good = self.source / name, (self.source / name).read_bytes()
+            file.unlink() if damaged is None else file.write_text(damaged)
+            with self.unchanged(self.source):
+                self.assertIn(name, self.henge("init", "--renew", code=2))
+            file.write_bytes(good)
+
+    def test_a_run_that_fails_at_any_file_can_be_repeated(self) -> None:
+        def fail_at(name: str, *arguments: str) -> None:
+            obstacle = (self.source / name).with_name(f".{os.path.basename(name)}.tmp")
+            obstacle.mkdir()
+            self.assertIn(name, self.henge("init", *arguments, code=1))
+            obstacle.rmdir()
+
+        self.source.mkdir()
+        fail_at("cluster.json", "127.0.0.1")
+        self.init()
+        for name in ("users", "cluster.json", "node.bundle"):
+            fail_at(name, "--app", "shop")
+        self.henge("init", "--app", "shop")
+        files = members(self.source / "node.bundle")
+        self.assertEqual(files["users"].count(b"\nshop "), 1)
+        self.assertEqual(files["gateways"].split()[-1], members(self.source / "shop.bundle")["gateway.key"].strip())
+        for name in ("users", "cluster.json", "node.bundle"):
+            fail_at(name, "--remove-app", "shop")
+        self.henge("init", "--remove-app", "shop")
+        files = members(self.source / "node.bundle")
+        self.assertNotIn(b"shop ", files["users"] + files["gateways"])
+        self.assertEqual(list(self.source.rglob("shop*")), [])
+
+    def test_parallel_runs_all_arrive(self) -> None:
+        hosts = [f"cache{number}" for number in range(5)]
+        with concurrent.futures.ThreadPoolExecutor(len(hosts)) as pool:
+            list(pool.map(lambda host: self.henge("init", host), hosts))
+        self.assertCountEqual(json.loads(members(self.source / "node.bundle")["bundle.json"])["nodes"], hosts)
+
+
+class InstallTest(Directories):
+    def test_a_dry_run_and_a_repetition_change_nothing(self) -> None:
+        self.init("--app", "shop")
+        self.host = self.top / 'a "b" é\\'
+        self.assertIn(f"would create {self.host}/users", self.install("node.bundle", "--dry-run"))
+        self.assertFalse(self.host.exists())
+        for name, settings in (("node", ["henge.toml"]), ("shop", ["gateway-shop.toml", "--gateway"])):
+            self.install(f"{name}.bundle")
+            self.henge("config", "check", self.host / settings[0], *settings[1:])
+            with self.unchanged(self.host):
+                self.assertIn("up to date", self.install(f"{name}.bundle"))
+        node, gateway = (tomllib.loads((self.host / f"{name}.toml").read_text()) for name in ("henge", "gateway-shop"))
+        self.assertEqual((node["name"], node["cluster"]["name"]), ("127.0.0.1", gateway["cluster"]["name"]))
+        self.assertEqual(node["client"]["users-file"], str(self.host / "users"))
+        for path in [self.host, *self.host.iterdir()]:
+            self.assertEqual(path.stat().st_mode & 0o077, 0o044 if path.name.endswith("ca.pem") else 0, path)
+        (self.host / "cluster.key").chmod(0o644)
+        (self.host / "tokens").unlink()
+        self.henge("init", "--renew")
+        with self.unchanged(self.host):
+            planned = self.install("node.bundle", "--dry-run")
+        self.assertEqual(
+            re.findall(r"would (\w+) .*/(.*)", planned),
+            [("update", "node.pem"), ("correct", "cluster.key"), ("create", "tokens")],
+        )
+        self.install("node.bundle")
+        self.assertEqual((self.host / "cluster.key").stat().st_mode & 0o777, 0o600)
+
+    def test_no_revocation_is_undone_without_consent(self) -> None:
+        self.init("--app", "shop")
+        shutil.copy(self.source / "node.bundle", self.source / "old")
+        self.install("node.bundle")
+        users = self.host / "users"
+        self.henge("user", "remove", "shop", "--users-file", users)
+        revoked = users.read_text()
+        self.henge("init", "--renew")
+        with self.unchanged(self.host):
+            self.assertIn(f"{users} has changed", self.install("node.bundle", code=4))
+            self.assertIn("would ask", self.install("node.bundle", "--dry-run"))
+        self.assertIn("updated", self.install("node.bundle", "--keep"))
+        self.install("node.bundle", code=4)
+        for answer, has_user in ((b"\n", False), (b"y\n", True)):
+            master, terminal = pty.openpty()
+            with open(master, "r+b", 0) as keyboard, open(terminal, "r+b", 0):
+                keyboard.write(answer)
+                command = [support.henge, "setup", self.source / "node.bundle", "-d", self.host, "--no-start"]
+                subprocess.run(command, stdin=terminal, stdout=terminal, timeout=60, check=True)
+            self.assertEqual("\nshop " in users.read_text(), has_user)
+        self.assertEqual((self.host / "users.replaced").read_text(), revoked)
+        self.henge("init", "--remove-app", "shop")
+        self.install("node.bundle")
+        with self.unchanged(self.host):
+            self.assertIn(f"{users} is from a newer bundle", self.install("old", code=4))
+        self.install("old", "--yes")
+        self.assertIn("\nshop ", users.read_text())
+
+    def test_it_asks_about_files_of_others_except_the_sample(self) -> None:
+        self.init()
+        self.host.mkdir()
+        sample, settings = self.henge("config", "sample"), self.host / "henge.toml"
+        for text in (sample.replace("#level", "level"), "# mine\n"):
+            settings.write_text(text)
+            with self.unchanged(self.host):
+                self.assertIn("henge.toml was not written by", self.install("node.bundle", code=4))
+        settings.write_text(sample)
+        # An interrupted run has written some files, but not its record.
+        (self.host / ".users.tmp").mkdir()
+        self.install("node.bundle", code=1)
+        (self.host / ".users.tmp").rmdir()
+        self.install("node.bundle")
+        self.assertIn("cluster.key", settings.read_text())
+
+    def test_a_bundle_of_another_cluster_changes_nothing(self) -> None:
+        self.init("--app", "shop")
+        self.init("--app", "shop", "-d", "other")
+        self.install("node.bundle")
+        self.install("shop.bundle")
+        with self.unchanged(self.host):
+            for name in ("node", "shop"):
+                self.assertIn("here belongs to", self.install(self.top / f"other/{name}.bundle", "--yes", code=4))
+        (self.host / "henge.setup.json").unlink()
+        (self.host / "data").mkdir()
+        (self.host / "data/node.json").write_text("{}")
+        with self.unchanged(self.top):
+            self.assertIn("has the data of a node", self.install(self.top / "other/node.bundle", "--yes", code=4))
+            self.assertIn("directory of 'henge init'", self.henge("setup", "other/node.bundle", "-d", "other", code=2))
+
+    def test_a_damaged_or_hostile_bundle_changes_nothing(self) -> None:
+        self.init("--app", "shop")
+        good, files = (self.source / "node.bundle").read_bytes(), members(self.source / "node.bundle")
+        shop, chance = members(self.source / "shop.bundle"), random.Random(support.seed)
+
+        def flipped(place: int) -> bytes:
+            return good[:place] + bytes([good[place] ^ 0xFF]) + good[place + 1 :]
+
+        def special(name: str, kind: bytes) -> tarfile.TarInfo:
+            member = tarfile.TarInfo(name)
+            member.type, member.linkname = kind, "../outside"
+            return member
+
+        without_users = {name: content for name, content in files.items() if name != "users"}
+        damaged = [
+            *(flipped(chance.randrange(len(good))) for _ in range(12)),
+            *(good[:size] for size in (0, 512, len(good) - 1024, chance.randrange(len(good)))),
+            good + b"more",
+            packed({"README": b"another archive"}),
+            packed(without_users),
+            *(packed({**files, name: b"x"}) for name in ("../outside", f"{self.top}/outside", "a/b", "\x1b[2J")),
+            *(packed({**files, name: b"junk"}) for name in sorted(NODE_FILES)),
+            *(
+                packed(without_users, special("users", kind))
+                for kind in (tarfile.SYMTYPE, tarfile.LNKTYPE, tarfile.FIFOTYPE)
+            ),
+            packed(files, special("users", tarfile.REGTYPE)),
+            packed({**files, "bundle.json": files["bundle.json"].replace(b'"format" : 1', b'"format" : 2')}),
+            packed({**shop, "bundle.json": shop["bundle.json"].replace(b'"shop"', b'"../outside"')}),
+            packed({**shop, "cluster.key": files["cluster.key"]}),
+        ]
+        for index, content in enumerate(damaged):
+            (self.source / "bad").write_bytes(content)
+            with self.subTest(index), self.unchanged(self.top):
+                self.assertRegex(self.install("bad", "--yes", code=2), r"\Ahenge: cannot use [^\n\x1b]+\n\Z")
+        (self.source / "repacked").write_bytes(packed(files))
+        self.install("repacked")
+
+
+class RunningTest(Directories):
+    def setUp(self) -> None:
+        super().setUp()
+        self.addCleanup(self.stop_all)
+        self.port = nodes.poll("free ports", time.monotonic() + 30, self.free_ports)
+
+    @staticmethod
+    def free_ports() -> int | None:
+        (first,) = ports.free(1)
+        return first if all(ports.is_free(first + offset) for offset in (1, 2, 3, 10, 11, 12, 13)) else None
+
+    def stop_all(self) -> None:
+        for file in self.top.glob("*/*.pid"):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(int(file.read_text()), signal.SIGKILL)
+
+    def set_up(self, name: str, directory: str, *arguments: str, code: int = 0) -> str:
+        return self.henge("setup", self.source / f"{name}.bundle", "-d", directory, *arguments, code=code)
+
+    def talk(self, host: str, offset: int, *, is_secured: bool = False) -> Talk:
+        talk = Talk((host, self.port + offset))
+        self.addCleanup(talk.close)
+        if is_secured:
+            context = ssl.create_default_context(cafile=self.top / "web/shop-ca.pem")
+            talk.socket = context.wrap_socket(talk.socket, server_hostname=host)
+        return talk
+
+    def test_nodes_and_gateways_are_started_reloaded_and_revoked(self) -> None:
+        said = self.init("127.0.0.2", "--app", "shop", "--port", str(self.port))
+        self.assertIn("pass --node", self.set_up("node", "n1", code=2))
+        with socket.create_server(("127.0.0.1", self.port + 10)):
+            self.assertIn("address already in use", self.set_up("shop", "web", code=4))
+        self.assertEqual(os.listdir(self.top), ["henge-cluster"])
+        self.assertIn(
+            "does not serve yet", self.set_up("node", "n1", "--node", "127.0.0.1", "--timeout", "1s", code=124)
+        )
+        self.assertIn("the node serves", self.set_up("node", "n2", "--node", "127.0.0.2"))
+        self.assertIn(f"serves at {applications(said)['shop']['gateway']}", self.set_up("shop", "web"))
+        shop, direct = self.talk("127.0.0.1", 10), self.talk("127.0.0.2", 3, is_secured=True)
+        self.assertEqual(shop.set("key", "value"), "STORED")
+        self.assertEqual(direct.log_in("shop", applications(said)["shop"]["password"]), "STORED")
+        self.assertEqual(direct.get("key"), "value")
+        self.assertIn("CLIENT_ERROR", self.talk("127.0.0.1", 3, is_secured=True).ask("get key"))
+
+        self.henge("init", "--app", "blog", "--renew")
+        self.assertIn("need a node.bundle", self.set_up("blog", "web", "--timeout", "2s", code=124))
+        for directory in ("n1", "n2"):
+            self.assertNotIn("start", self.set_up("node", directory))
+        self.set_up("blog", "web")
+        blog = self.talk("127.0.0.1", 12)
+        self.assertEqual((blog.get("key"), blog.ask("flush_all"), direct.get("key")), (None, "OK", "value"))
+        renewed = self.talk("127.0.0.2", 3, is_secured=True)
+        self.assertNotEqual(renewed.socket.getpeercert(True), direct.socket.getpeercert(True))
+
+        # A setting that cannot be reloaded restarts the process in place.
+        settings = self.source / "apps/shop/gateway.toml"
+        settings.write_text("workers = 2\n" + settings.read_text())
+        self.henge("init")
+        self.assertIn("in place, for workers", self.set_up("shop", "web"))
+        self.assertEqual(shop.get("key"), "value")
+
+        self.henge("init", "--remove-app", "shop")
+        for directory in ("n1", "n2"):
+            self.set_up("node", directory)
+        nodes.poll("the revocation", time.monotonic() + 30, lambda: shop.get("key") is None)
+        self.assertNotEqual(renewed.log_in("shop", applications(said)["shop"]["password"]), "STORED")
+
+    def test_a_process_that_stops_is_reported_with_its_reason(self) -> None:
+        self.init("--port", str(self.port))
+        settings = self.source / "node.toml"
+        settings.write_text(
+            settings.read_text().replace("[client]", f'[client]\ntls-client-ca = "{self.top}/missing.pem"')
+        )
+        self.henge("init")
+        self.assertRegex(self.set_up("node", "n1", code=1), r"the node has stopped: .*missing\.pem.*henge\.log")
