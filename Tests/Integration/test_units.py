@@ -198,6 +198,14 @@ class UnitsTest(Units):
             self.assertEqual(self.inside("systemctl", *command.split()), "")
         nodes.poll("a write", time.monotonic() + 30, lambda: talk.set("key", "new") == "STORED")
 
+    def test_the_bridge_unit_fails_once_without_its_file(self) -> None:
+        unit = subprocess.run([UNITS / "bridge-unit"], capture_output=True, check=True).stdout
+        (self.root / "etc/systemd/system/henge-bridge@.service").write_bytes(unit)
+        self.inside("systemctl", "daemon-reload")
+        self.assertNotEqual(self.machine.run("systemctl", "start", "henge-bridge@typo").returncode, 0)
+        self.assertIn("/etc/henge/bridge-typo.env", self.inside("systemctl", "status", "henge-bridge@typo"))
+        self.assertEqual(self.inside("systemctl", "show", "-P", "SubState", "henge-bridge@typo"), "dead")
+
     @support.long
     def test_the_bridge_unit_continues_in_its_phase_after_a_kill(self) -> None:
         host = self.served_at()[0]
