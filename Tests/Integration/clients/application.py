@@ -1,6 +1,6 @@
 """An application on a host of `henge setup`: application.py CA USER PASSWORD GATEWAY SERVERS.
 
-It keeps items through Django at its gateway, and through python-binary-memcached with TLS and its password at each server.
+It keeps items through Django at its gateway, and through python-binary-memcached with TLS and a login at each server.
 It fills them and prints "ready", reads and writes until its input ends, and then prints its counts as JSON.
 """
 

@@ -17,7 +17,7 @@ struct SetupCommand: ContextCommand {
             """
     )
 
-    @Argument(help: "node.bundle, or an application's bundle", completion: .file(extensions: ["bundle"]))
+    @Argument(help: "the nodes' bundle, or an application's", completion: .file(extensions: ["bundle"]))
     var bundle: String
     @Option(
         name: .shortAndLong,
@@ -34,8 +34,9 @@ struct SetupCommand: ContextCommand {
         )
     ) var node: String?
     @Flag(help: "print what would be done, and change nothing") var dryRun = false
-    @Flag(name: .shortAndLong, help: "replace such files without asking; each is kept as FILE.replaced") var yes = false
-    @Flag(help: "keep such files without asking, and install the others") var keep = false
+    @Flag(name: .shortAndLong, help: "replace changed files without asking; a copy stays as 'FILE.replaced'") var yes =
+        false
+    @Flag(help: "keep changed files without asking, and install the others") var keep = false
     @Flag(help: "only install the files; do not start or reload the process") var noStart = false
     @Flag(help: "do not wait until the process serves") var detach = false
     @Option(help: ArgumentHelp("stop waiting after this long; the process keeps running", valueName: "TIME"))
