@@ -191,6 +191,19 @@ class OneBadDiskTest(DiskTierTest):
         self.assert_survives_kill(cluster, items, "n3")
 
     @support.long
+    def test_failing_reads_beside_a_hot_restart_cost_no_item(self) -> None:
+        cluster = self.tiered(3, "256M")
+        items = Items(cluster, 5_000)
+        items.write()
+        self.limit_file(cluster, 4 << 20)
+        os.truncate(disk.file(cluster.node("n3")), 4096)
+        done = cluster.run("restart", "--detach", via="n1")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assert_all_right(cluster, items)
+        cluster.wait_settled()
+        self.assert_all_right(cluster, items)
+
+    @support.long
     def test_a_disk_that_recovers_gets_its_items_back_unasked(self) -> None:
         cluster = self.tiered(3, "256M", "--quarantine", "false")
         self.limit_file(cluster, 4 << 20)

@@ -555,7 +555,12 @@ struct Cleaner: ~Copyable {
         ghosts.noteEviction(hash, isMain: isMain)
         if !record.isStub { policy.noteEviction(isMain: isMain, bytes: record.plainByteCount) }
         items.counters.countEviction(of: record, now: now)
-        if !followsPeer { evictionLog.notifyObserver(of: hash, isLost: record.isStub && Stub(record).isLost) }
+        if !followsPeer {
+            evictionLog.notifyObserver(
+                of: hash,
+                lostVersion: record.isStub && Stub(record).isLost ? record.version : nil
+            )
+        }
         if isRecorded, !evictionLog.record(Eviction(hash: hash, version: record.version)) {
             items.counters.evictionsUnreported &+= 1
         }

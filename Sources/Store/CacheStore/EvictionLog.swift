@@ -23,7 +23,7 @@ struct EvictionLog: ~Copyable {
     /// See `Shard.repairsLostItems`.
     var hasRepairs = false
     /// See `Shard.observeEvictions`.
-    var observer: ((_ hash: UInt64, _ isLost: Bool) -> Void)? { didSet { isObserved = observer != nil } }
+    var observer: ((_ hash: UInt64, _ lostVersion: UInt64?) -> Void)? { didSet { isObserved = observer != nil } }
     /// Testing this counts no references.
     private var isObserved = false
 
@@ -42,8 +42,8 @@ struct EvictionLog: ~Copyable {
     }
 
     @inline(__always)
-    func notifyObserver(of hash: UInt64, isLost: @autoclosure () -> Bool = false) {
-        if isObserved { observer?(hash, isLost()) }
+    func notifyObserver(of hash: UInt64, lostVersion: @autoclosure () -> UInt64? = nil) {
+        if isObserved { observer?(hash, lostVersion()) }
     }
 
     mutating func take() -> [Eviction] {

@@ -56,7 +56,8 @@ extension Shard {
     }
 
     /// For checkers: calls `observer` for each eviction that does not follow another node's. It must not use the shard.
-    package mutating func observeEvictions(_ observer: @escaping (_ hash: UInt64, _ isLost: Bool) -> Void) {
+    /// It gets the item's version if the disk had lost the record.
+    package mutating func observeEvictions(_ observer: @escaping (_ hash: UInt64, _ lostVersion: UInt64?) -> Void) {
         cleaner.evictionLog.observer = observer
     }
 

@@ -125,6 +125,8 @@ package struct ReplicationRules: RuleSet {
     package var repairsLostItems = true
     /// A lost item is repaired even if no request asks for it.
     package var repairsInBackground = true
+    /// A lost item is not evicted while a replica that may have it is restarting.
+    package var repairsAwaitAbsentReplicas = true
     /// An item is not demoted while another key has its hash.
     package var stubsHaveUniqueHashes = true
     /// A slice's count includes its items on disk.

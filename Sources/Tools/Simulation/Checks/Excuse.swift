@@ -39,8 +39,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case queuedDeleteRunsLate = "known fault: a failed delete has removed an item that was written after its retries"
     /// A quarantined node leaves the ring after the re-replication delay, even if the others have no room for its items.
     case quarantineEvicts = "known fault: a quarantined node's slices were copied to full nodes"
-    /// The search for a copy of an unreadable item does not wait for a replica that is restarting with its store.
-    case repairSkipsRestartingReplica = "known fault: an unreadable item was evicted while its replica restarted"
     /// A node counts as sick only beside the worst other member that is probed.
     case sickNodesHideEachOther = "known fault: status did not name one of several sick nodes"
     /// Repeated fences are no evidence against a node.

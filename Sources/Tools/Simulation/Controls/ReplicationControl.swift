@@ -8,6 +8,7 @@ package enum Invariant: String, Sendable {
     /// Acknowledged writes survive as long as enough replicas do.
     case survival = "should have survived"
     case nothingLost = "LOST"
+    case noNeedlessEviction = "ITEMS"
     case nothingStale = "STALE"
     case nothingTwice = "TWICE"
     /// An item that was missing does not come back.

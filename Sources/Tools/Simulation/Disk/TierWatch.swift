@@ -33,12 +33,12 @@ extension World {
             losses.noteEviction(of: hash, .evicted, at: time)
         }
         process.shards.withEach { shard in
-            shard.store.observeEvictions { [unowned self, unowned process] hash, isLost in
+            shard.store.observeEvictions { [unowned self, unowned process] hash, lostVersion in
                 monitor.hasEvicted = true
-                watch.noteEviction(of: hash, isLost: isLost, at: process)
+                watch.noteEviction(of: hash, lostVersion: lostVersion, at: process)
                 guard process.disk != nil else { return losses.noteEviction(of: hash, .evicted, at: time) }
                 let hadCopy = process.disk?.disk.hasHadFault == true && hasHealthyCopy(of: hash, for: process)
-                process.tierWatch.evictions.append((hash, time, isLost, hadCopy))
+                process.tierWatch.evictions.append((hash, time, lostVersion != nil, hadCopy))
             }
         }
     }

@@ -11,11 +11,12 @@ import SliceTable
 // Idea. The item keeps its stub, so the node still knows its hash and version, and fetches that version from another node of
 // the slice. Requests for the key wait meanwhile. A copy replaces only the stub of its own version, so responses may come
 // late, twice or never. The slice stays where it is; moving slices off a disk that keeps failing is the quarantine's job.
+// A replica that is away may return with the item, so the stub stays until a request needs a decision.
 
 /// Fetches a shard's lost items from other nodes, and supplies theirs.
 struct ItemRepairer {
-    /// A replica that has been dropped for being late still has the item, but is asked only so often.
-    private static var attemptsAtDroppedReplicas: Int { 10 }
+    /// A replica that has been dropped for being late still has the item, and one that resyncs may. They are asked only so often.
+    private static var attemptsOutOfSync: Int { 10 }
 
     private var repairs = ItemRepairs()
 
@@ -31,23 +32,33 @@ struct ItemRepairer {
         let (slice, wasOnDisk) = (core.slice(ofKey: item.hash), core.store.isOnDisk(hash: item.hash, now: now))
         let isServed = core.serves(slice.number)
         core.store.discard(unreadable: item, isMissing: !isServed && slice.view.isInSync && slice.isComplete, now: now)
-        if let lost = core.store.lostItem(hash: item.hash, now: now) { evictIfLastCopy(lost, &core, now: now) }
+        if let lost = core.store.lostItem(hash: item.hash, now: now) {
+            evictIfLastCopy(lost, isNeeded: false, &core, now: now)
+        }
         return isServed && wasOnDisk && !core.store.isOnDisk(hash: item.hash, now: now)
     }
 
-    /// Asks another node for the item of a hash, if that is lost. Returns whether it was.
-    @inline(never)
+    /// Asks another node for the item of a hash that a request or a resync needs, if that is lost. Returns whether it was.
     @discardableResult
     mutating func repair(_ hash: UInt64, _ core: inout ShardCore, _ turn: inout Turn) -> Bool {
+        fetch(hash, isNeeded: true, &core, &turn)
+    }
+
+    /// Takes the next step of a repair. Returns whether the item was lost.
+    @inline(never)
+    @discardableResult
+    private mutating func fetch(_ hash: UInt64, isNeeded: Bool, _ core: inout ShardCore, _ turn: inout Turn) -> Bool {
         let now = turn.now
         let lost = core.store.lostItem(hash: hash, now: now)
-        guard let item = lost, !evictIfLastCopy(item, &core, now: now), case let sources = sources(of: item, core),
-            !sources.isEmpty
+        guard let item = lost, case let isNeeded = isNeeded || repairs[item]?.isNeeded == true,
+            !evictIfLastCopy(item, isNeeded: isNeeded, &core, now: now), case let sources = sources(of: item, core),
+            !sources.isEmpty || (isNeeded && Self.decidesContent(of: core.slice(ofKey: hash)))
         else {
             repairs.end(hash)
             return lost != nil
         }
-        repairs.begin(item)
+        repairs.begin(item, isNeeded: isNeeded)
+        if sources.isEmpty { return true }
         // A replica would deny having a write that is still on its way.
         let oldestPending = core.slice(ofKey: hash).answers.first?.version ?? .max
         guard let repair = repairs[item], repair.dueAt <= now.instant, item.version < oldestPending else { return true }
@@ -59,30 +70,53 @@ struct ItemRepairer {
         return true
     }
 
-    /// Has the next tick ask for an item that no client waits for, if there is room.
-    mutating func beginInBackground(_ item: LostItem) { if repairs.hasRoomForBackground { repairs.begin(item) } }
+    /// Has the next tick ask for an item that a listing will need, if there is room.
+    mutating func beginInBackground(_ item: LostItem) {
+        if repairs.hasRoomForBackground { repairs.begin(item, isNeeded: true) }
+    }
 
     /// Repeats requests, and repairs what the sweep has found. A disk that is behind would lose one item for each.
     @inline(never)
     mutating func advance(_ core: inout ShardCore, _ turn: inout Turn) {
-        for hash in repairs.dueHashes(now: turn.now.instant) { repair(hash, &core, &turn) }
+        for hash in repairs.dueHashes(now: turn.now.instant) { fetch(hash, isNeeded: false, &core, &turn) }
         while repairs.hasRoomForBackground, let hash = core.store.takeLostHash() {
             if core.store.disk?.keepsUp == true, core.configuration.rules.repairsInBackground {
-                repair(hash, &core, &turn)
+                fetch(hash, isNeeded: false, &core, &turn)
             } else if let item = core.store.lostItem(hash: hash, now: turn.now) {
-                evictIfLastCopy(item, &core, now: turn.now)
+                evictIfLastCopy(item, isNeeded: false, &core, now: turn.now)
             }
         }
     }
 
-    /// A primary evicts a lost item once no replica is left to ask. Returns whether it did.
+    /// Evicts the lost item of a hash if only an absent replica may have it.
+    func stopAwaitingReplica(for hash: UInt64, _ core: inout ShardCore, now: Now) {
+        guard let item = core.store.lostItem(hash: hash, now: now), hasNobodyToAsk(for: item, core) else { return }
+        core.store.evict(item, followsPeer: false, now: now)
+    }
+
+    /// A primary evicts a lost item once no replica is left to ask or to wait for. Returns whether it did.
     @discardableResult
-    private func evictIfLastCopy(_ item: LostItem, _ core: inout ShardCore, now: Now) -> Bool {
-        guard Self.decidesContent(of: core.slice(ofKey: item.hash)), sources(of: item, core).isEmpty else {
-            return false
-        }
+    private func evictIfLastCopy(_ item: LostItem, isNeeded: Bool, _ core: inout ShardCore, now: Now) -> Bool {
+        guard hasNobodyToAsk(for: item, core), !awaitsAbsentReplica(item, isNeeded: isNeeded, core, now: now.instant)
+        else { return false }
         core.store.evict(item, followsPeer: false, now: now)
         return true
+    }
+
+    private func hasNobodyToAsk(for item: LostItem, _ core: borrowing ShardCore) -> Bool {
+        Self.decidesContent(of: core.slice(ofKey: item.hash)) && sources(of: item, core).isEmpty
+    }
+
+    /// Whether the ring names a replica that has not denied having the item. A request waits for it only during a restart.
+    private func awaitsAbsentReplica(
+        _ item: LostItem,
+        isNeeded: Bool,
+        _ core: borrowing ShardCore,
+        now: Instant
+    ) -> Bool {
+        guard core.store.repairsLostItems, core.configuration.rules.repairsAwaitAbsentReplicas else { return false }
+        if isNeeded, now >= core.peers.restartAwaitedUntil { return false }
+        return core.placement.hasOtherOwner(Slice.index(of: item.hash), except: repairs[item]?.lacking ?? [])
     }
 
     /// Whether this node serves the slice, or prepares to.
@@ -103,10 +137,8 @@ struct ItemRepairer {
         for replica in awaited {
             sources.append((core.peers[slot: replica].number, streams.first { $0.replica == replica }?.id))
         }
-        if repair?.attempts ?? 0 < Self.attemptsAtDroppedReplicas {
-            for stream in streams where !stream.isResyncing && !awaited.contains(stream.replica) {
-                sources.append((stream.peer, stream.id))
-            }
+        if repair?.attempts ?? 0 < Self.attemptsOutOfSync {
+            for stream in streams where !awaited.contains(stream.replica) { sources.append((stream.peer, stream.id)) }
         }
         return sources.filter { repair?.lacking.contains($0.peer) != true }
     }
@@ -142,7 +174,7 @@ struct ItemRepairer {
         } else {
             core.store.evict(lost, followsPeer: true, now: now)
         }
-        repair(hash, &core, &turn)
+        fetch(hash, isNeeded: false, &core, &turn)
         return nil
     }
 

@@ -5,6 +5,8 @@ import ClusterCore
 struct ItemRepairs {
     struct Repair {
         let item: LostItem
+        /// Whether a request, a resync or a listing has waited for the item.
+        fileprivate(set) var isNeeded: Bool
         /// When the next request may be sent.
         fileprivate(set) var dueAt = Instant(nanoseconds: 0)
         fileprivate(set) var attempts = 0
@@ -29,10 +31,11 @@ struct ItemRepairs {
     subscript(item: LostItem) -> Repair? { repairs[item.hash].flatMap { $0.item.version == item.version ? $0 : nil } }
 
     /// Adds a repair, unless it is under way or there is no room.
-    mutating func begin(_ item: LostItem) {
+    mutating func begin(_ item: LostItem, isNeeded: Bool) {
+        if isNeeded, self[item] != nil { repairs[item.hash]?.isNeeded = true }
         guard self[item] == nil, repairs.count < Self.countMax else { return }
         end(item.hash)
-        repairs[item.hash] = Repair(item: item)
+        repairs[item.hash] = Repair(item: item, isNeeded: isNeeded)
         bytes += item.bytes
     }
 

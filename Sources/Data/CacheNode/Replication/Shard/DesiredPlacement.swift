@@ -46,6 +46,13 @@ struct DesiredPlacement {
         return (0..<desired.ownerCount).contains { peers.contains(desired.owners[slice * desired.ownerCount + $0]) }
     }
 
+    /// Whether the ring puts the slice on a member other than this node and these.
+    func hasOtherOwner(_ slice: Int, except peers: [PeerNumber]) -> Bool {
+        guard let desired else { return false }
+        let owners = desired.owners[(slice * desired.ownerCount)..<((slice + 1) * desired.ownerCount)]
+        return owners.contains { $0 != desired.own && !peers.contains($0) }
+    }
+
     /// The slices whose owners differ between two rings by more than members that the table does not name. Nil stands for all.
     func changedSlices(since other: DesiredPlacement, in slices: Range<Int>, _ peers: PeerDirectory) -> [Int]? {
         guard let new = desired, let old = other.desired, new.own == old.own, new.ownerCount == old.ownerCount else {

@@ -38,7 +38,12 @@ struct PeerDirectory: Sendable {
         var canResync: Bool { isReachable && !isStopping }
     }
 
+    /// How long a member may take from its stop to its start, and from there to its resync, and still count as restarting.
+    private static let restartMilliseconds: UInt64 = 20_000
+
     private(set) var members: [PeerNumber: Peer] = [:]
+    /// Until then a member that has stopped or started may be about to return with its items.
+    private(set) var restartAwaitedUntil = Instant(nanoseconds: 0)
     /// Members that are late or may become so.
     private var watched: Set<PeerNumber> = []
     private var places: [SlotMember] = []
@@ -98,6 +103,9 @@ struct PeerDirectory: Sendable {
         let known = members[peer]
         let told = (nodeGeneration, slot, isReachable, isStopping)
         if let known, (known.nodeGeneration, known.slot, known.isReachable, known.isStopping) == told { return false }
+        if known == nil || (isStopping && known?.isStopping == false) {
+            restartAwaitedUntil = now.advanced(byMilliseconds: Self.restartMilliseconds)
+        }
         if let slot, known?.slot != slot {
             while statistics.count <= Int(slot) { statistics.append(PeerStatistics()) }
             statistics[Int(slot)] = PeerStatistics()

@@ -15,12 +15,12 @@ extension ShardPlane {
         _ turn: inout Turn
     ) -> Execution {
         let (slice, now) = (core.slice(ofKey: hash), turn.now)
-        if frame.isRead, let execution = read(frame, hash: hash, slice, origin, &turn) { return execution }
+        if frame.isRead, let execution = read(frame, hash: hash, slice, origin, peer, &turn) { return execution }
         if let refusal = primary.admit(frame, hash: hash, slice, &core, &turn) { return refusal }
         var operation = frame.operation(hash: hash, now: now)
         switch features.willWrite(&operation, of: frame, slice, &core, &turn) {
         case .proceed: break
-        case .later: return .later
+        case .later: return postpone(hash, from: peer, turn.now)
         case .awaitsItem: return .awaitsItem
         case .repeats(let reply): return primary.repeatReply(reply, slice, origin, &turn)
         case .skip: return primary.answer(frame.outcomeOfSkippedWrite, to: frame, hash: hash, origin, &core, &turn)
@@ -40,6 +40,7 @@ extension ShardPlane {
         hash: UInt64,
         _ slice: ShardSlice,
         _ origin: Origin,
+        _ peer: PeerNumber,
         _ turn: inout Turn
     ) -> Execution? {
         let (read, now) = (KeyRead(frame, hash: hash, slice: slice.number), turn.now)
@@ -52,8 +53,16 @@ extension ShardPlane {
         case .awaitsItem: return .awaitsItem
         case .elsewhere:
             guard core.hasDisk, core.serves(slice.number), turn.mayServe else { return nil }
-            return features.disk.repairs.repair(hash, &core, &turn) ? .later : nil
+            return features.disk.repairs.repair(hash, &core, &turn) ? postpone(hash, from: peer, now) : nil
         }
+    }
+
+    /// A node restarts only after its requests have ended, so these must not wait for an item that returns with it.
+    @inline(never)
+    private mutating func postpone(_ hash: UInt64, from peer: PeerNumber, _ now: Now) -> Execution {
+        let isStopping = peer == .none ? core.placement.isStopping : core.peers[peer]?.isStopping == true
+        if core.hasDisk, isStopping { features.disk.repairs.stopAwaitingReplica(for: hash, &core, now: now) }
+        return .later
     }
 
     private mutating func answerMiss(

@@ -49,24 +49,27 @@ final class ClusterWatch {
 
     func noteRequests(bytes: Int) { items.noteRequests(bytes: bytes) }
 
-    /// - Parameter isLost: the item's record on the disk was unreadable.
-    func noteEviction(of hash: UInt64, isLost: Bool, at process: Process) {
+    /// - Parameter lostVersion: the item's version, if its record on the disk was unreadable.
+    func noteEviction(of hash: UInt64, lostVersion: UInt64?, at process: Process) {
         items.noteEviction(of: hash)
-        guard isLost, process.disk?.disk.hasHadFault == true, process.control.clusterVersion >= .fourth,
-            let other = world.runningMembers.first(where: { $0 !== process && keepsThroughRestart(hash, $0) })
+        guard let lostVersion, process.disk?.disk.hasHadFault == true, process.control.clusterVersion >= .fourth,
+            let other = world.runningMembers.first(where: {
+                $0 !== process && keepsThroughRestart(hash, lostVersion, $0)
+            })
         else { return }
-        let text = "ITEMS: \(process.node.name) has evicted an unreadable item that \(other.node.name) still has"
-        report(Finding(text: text, knownFault: .repairSkipsRestartingReplica))
+        world.fail("ITEMS: \(process.node.name) has evicted an unreadable item that \(other.node.name) still has")
     }
 
     /// Whether a planned restart is all that keeps the process from supplying the item.
-    private func keepsThroughRestart(_ hash: UInt64, _ process: Process) -> Bool {
+    private func keepsThroughRestart(_ hash: UInt64, _ version: UInt64, _ process: Process) -> Bool {
         let (index, slice, now) = (process.node.index, Slice.index(of: hash), world.now(process))
         guard world.monitor.stopped.contains(index), world.monitor.keeping.contains(index),
             !process.control.isInSync(process.control.topology.ownNodeGeneration, in: slice)
         else { return false }
-        return process.shards.withShard(process.shards.index(of: slice)) {
-            $0.store.hasItem(hash: hash, now: now) && $0.store.lostItem(hash: hash, now: now) == nil
+        return process.shards.withShard(process.shards.index(of: slice)) { shard in
+            var isFound = false
+            shard.store.visit(hash: hash, now: now) { isFound = isFound || (!$0.isTombstone && $0.version == version) }
+            return isFound && shard.store.lostItem(hash: hash, now: now) == nil
         }
     }
 
