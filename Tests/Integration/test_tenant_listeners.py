@@ -9,8 +9,9 @@ import ssl
 import subprocess
 
 import django.conf
-import support
 from django.core.cache.backends.memcached import PyLibMCCache, PyMemcacheCache
+
+import support
 from harness import ports
 from harness.gateways import Gateway, add_key
 from harness.nodes import HOST, Cluster, generate_key
@@ -82,20 +83,20 @@ class DjangoTest(TenantListeners):
 
     def assert_apart(self, shop, blog, restart) -> None:
         """Django does not retry, so a connection that a restart closes fails the test."""
-        for _ in range(2):
+        for restarts in (False, True):
             for name, cache in (("shop", shop), ("blog", blog)):
                 self.assertEqual(cache.set_many(dict.fromkeys(SESSIONS, name), 3600), [])
-            restart()
+            if restarts:
+                restart()
             self.assertEqual(blog.get_many(SESSIONS), dict.fromkeys(SESSIONS, "blog"))
             blog.clear()
             self.assertEqual(blog.get_many(SESSIONS), {})
             self.assertEqual(shop.get_many(SESSIONS), dict.fromkeys(SESSIONS, "shop"))
-            restart = lambda: None  # noqa: E731
 
     def test_clear_leaves_the_sessions_of_the_application_at_another_port(self) -> None:
         cluster = self.cluster(3, start=False)
         shop, blog = places(3), places(3)
-        for node, (_, one), (_, other) in zip(cluster.nodes, shop, blog):
+        for node, (_, one), (_, other) in zip(cluster.nodes, shop, blog, strict=True):
             node.arguments = ("--listen", f"shop={one},blog={other}")
         self.started(cluster)
         applications = self.application(*shop), self.application(*blog)
@@ -213,7 +214,8 @@ class TenantListenerTest(TenantListeners):
         self.edit("add", "default", "--tenant", "blog", "--no-password")
         self.reload(cluster)
         self.assertTrue(is_closed(reader.socket, 30))
-        self.assertEqual([talk.get("a") for talk in (anonymous, self.talk(shop), self.talk(main))], ["of-shop", "of-shop", "of-blog"])
+        values = [talk.get("a") for talk in (anonymous, self.talk(shop), self.talk(main))]
+        self.assertEqual(values, ["of-shop", "of-shop", "of-blog"])
 
     def test_a_restart_keeps_a_connection_only_if_its_listener_keeps_its_tenant(self) -> None:
         self.add_teams()
