@@ -48,7 +48,7 @@ import Testing
         try await serving(ScriptedNode([cluster("n1", [])], doctorCheck: report)) { address, _ in
             let recorder = Recorder()
             #expect(await run("doctor -n \(address)", recorder.context()) == 0)
-            #expect(recorder.output.contains("\nwarning: slow disk on n2\n"))
+            #expect(recorder.output.hasSuffix("\nwarning: slow disk on n2\nall checks passed, with warnings\n"))
         }
     }
 

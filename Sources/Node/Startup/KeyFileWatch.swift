@@ -11,7 +11,9 @@ struct KeyFileWatch: Sendable {
     init(_ path: String?) {
         self.path = path
         files = WatchedFiles([path])
-        if files.isWatching { key = try? Self.read(path) }
+        guard files.isWatching else { return }
+        // The next reading reports the reason.
+        do { key = try Self.read(path) } catch { files.forgetContent() }
     }
 
     var isUnusable: Bool { files.problem != nil }

@@ -46,7 +46,7 @@ struct WatchedFiles: Sendable {
     /// Why the files are not in use; nil if they are, or have only just changed.
     var problem: String? { tracker.problem }
 
-    /// For files that were parsed before this value was made.
+    /// Has the files read again soon, even if they do not change.
     mutating func forgetContent() { tracker.forgetContent(now: SystemClock.monotonic()) }
 
     /// Returns new content that is to be adopted.

@@ -18,6 +18,9 @@ struct Doctor: ContextCommand {
             Exits with 0 if all checks pass, and with 3 if it finds a problem. A slow disk, a missing zone, \
             timeouts at a gateway, and the state and setup of disk tiers are only warnings, and a pending upgrade is \
             not a problem.
+
+            It also warns if a member has an unusable file, settings that wait for a reload or a restart, an outdated key \
+            file, a certificate that expires within 14 days, or a client port that other hosts can use without a login.
             """
     )
 
@@ -53,7 +56,8 @@ enum DoctorText {
             text += "\(PlainText.safe(finding.check)): \(PlainText.safe(finding.text))\n"
         }
         for warning in report.warnings ?? [] { text += "warning: \(PlainText.safe(warning))\n" }
-        return text + (report.findings.isEmpty ? "all checks passed\n" : "")
+        guard report.findings.isEmpty else { return text }
+        return text + "all checks passed" + (report.warnings?.isEmpty == false ? ", with warnings\n" : "\n")
     }
 
     /// `ok`, or each direction that is not.
