@@ -31,10 +31,7 @@ package final class GatewayStatus: GatewayObserver {
     var readiness: Readiness {
         let (condition, text, isStopping) = state.withLock { $0 }
         if isStopping { return Readiness(ready: false, reasons: ["stopping"]) }
-        return Readiness(
-            ready: condition == .following,
-            reasons: (condition == .following ? [] : [text]) + warnings + running.fileWarnings.map { "warning: " + $0 }
-        )
+        return Readiness(ready: condition == .following, reasons: (condition == .following ? [] : [text]) + warnings)
     }
 
     private var warnings: [String] {

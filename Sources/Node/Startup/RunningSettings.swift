@@ -99,7 +99,7 @@ package final class RunningSettings: Sendable {
     }
 
     /// Unusable files, certificates that expire soon, and settings that are not in effect yet.
-    package var fileWarnings: [String] { state.withLock { $0.access.warnings + $0.settingsFiles.warnings } }
+    private var fileWarnings: [String] { state.withLock { $0.access.warnings + $0.settingsFiles.warnings } }
 
     /// How many changed files cannot be used.
     package var unusableFileCount: Int {
