@@ -18,6 +18,7 @@ METRIC_SOURCES = (
     "Sources/Node/NodeAdmin/Metrics/Metrics+Clients.swift",
     "Sources/Node/NodeAdmin/Metrics/Metrics+Compression.swift",
     "Sources/Node/NodeAdmin/Metrics/Metrics+Disk.swift",
+    "Sources/Node/NodeAdmin/Metrics/Metrics+Files.swift",
     "Sources/Node/NodeAdmin/Metrics/Metrics+Gateways.swift",
     "Sources/Node/NodeAdmin/Metrics/Metrics+Buffers.swift",
     "Sources/Node/NodeAdmin/Metrics/Metrics+Exporter.swift",
