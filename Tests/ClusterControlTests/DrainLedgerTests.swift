@@ -33,6 +33,32 @@ import Testing
         #expect(ledger.all.map(\.state) == [.done])
     }
 
+    @Test func `a blocked drain blames its own node or a quarantine before an unreachable member`() {
+        var ledger = DrainLedger()
+        begin(1, &ledger)
+        let now = at(DrainLedger.stuckMilliseconds)
+        #expect(
+            ledger.note(left: 100, unreachable: ["n2"], hasQuorum: false, now: now)?.hasPrefix("n1 has no quorum")
+                == true
+        )
+        _ = ledger.note(left: 100, unreachable: ["n2"], quarantined: ["n3"], now: now)
+        #expect(ledger.own?.blocked == "some slices wait for the quarantine of n3 to end")
+    }
+
+    @Test func `the drain of a member that loses large packets is blocked without its report`() {
+        var ledger = DrainLedger()
+        ledger.hear(report(1), from: "n4")
+        ledger.block([
+            SickMember(
+                id: NodeID(high: 0, low: 4),
+                name: "n4",
+                evidence: SickEvidence(.largePackets),
+                isQuarantined: true
+            )
+        ])
+        #expect(ledger.running(of: "n4")?.blocked.hasSuffix("run 'henge forget n4'") == true)
+    }
+
     @Test func `a cancelled drain is kept, and another may begin`() {
         var ledger = DrainLedger()
         begin(1, &ledger)

@@ -13,8 +13,7 @@ import Testing
                 name: "n3",
                 evidence: SickEvidence(.pauses, percent: percent),
                 isQuarantined: isQuarantined,
-                obstacle: isQuarantined ? nil : "cluster.quarantine is false",
-                probationMilliseconds: 10_000
+                obstacle: isQuarantined ? nil : "cluster.quarantine is false"
             )
         )
     }
@@ -34,6 +33,20 @@ import Testing
         #expect(condition.health.advice?.hasPrefix("check the CPU limit") == true)
         condition.members[1].isLiving = false
         #expect(condition.health.reason == "n2 and n3 are unreachable")
+    }
+
+    @Test func `slices that wait for a quarantined member are not called rebalancing`() {
+        var member = SickMember(
+            id: NodeID(high: 0, low: 3),
+            name: "n3",
+            evidence: SickEvidence(.flapping),
+            isQuarantined: true
+        )
+        member.lacksRoom = true
+        var condition = condition()
+        (condition.impairments, condition.unsettled) = ([Impairment(member)], 100)
+        #expect(condition.health.sentence == "the slices of n3 lack a replica during the quarantine")
+        #expect(condition.health.reason?.hasSuffix("because the other nodes have no room for them") == true)
     }
 
     @Test func `a sick member's evidence says why it still serves`() {

@@ -85,12 +85,12 @@ import Testing
         while seconds.count < 3,
             case .record(let begun)? = judge.judge(nodes[0], evidence, hasObstacle: false, now: time(now))
         {
-            judge.follow(begun, now: time(now))
+            judge.follow([begun], now: time(now))
             for second: UInt64 in 0...100 {
                 now += 1000
-                let action = judge.review(.init(), passes: true, canServe: true, hasObstacle: false, now: time(now))
+                let action = judge.review(nodes[0], .init(passes: true), now: time(now))
                 guard case .record(let lifted)? = action else { continue }
-                judge.follow(lifted, now: time(now))
+                judge.follow([lifted], now: time(now))
                 seconds.append(second)
             }
         }
@@ -101,11 +101,11 @@ import Testing
     func `a last copy is abandoned only if it cannot serve for ten seconds`(_ canServe: Bool) {
         var (judge, slices) = (QuarantineJudge(), QuarantinedSlices())
         slices.lastCopies = 3
-        judge.follow(Quarantine(node: nodes[0], evidence: evidence), now: time(0))
+        judge.follow([Quarantine(node: nodes[0], evidence: evidence)], now: time(0))
         let actions = [0, 9999, 10_000].map { (now: UInt64) in
-            judge.review(slices, passes: false, canServe: canServe, hasObstacle: false, now: time(now))
+            judge.review(nodes[0], .init(slices: slices, canServe: canServe), now: time(now))
         }
-        #expect(actions == [nil, nil, canServe ? nil : .fence(abandonsLastCopies: true)])
+        #expect(actions == [nil, nil, canServe ? nil : .fence(nodes[0], abandonsLastCopies: true)])
     }
 
     @Test func `the table quarantines one node at a time, and a snapshot keeps it`() throws {
@@ -123,6 +123,51 @@ import Testing
         var buffer = ByteBuffer()
         table.encode(into: &buffer)
         let restored = try buffer.array().withUnsafeBytes { try SliceTable(decoding: $0) }
-        #expect(restored.quarantinedNode == nodes[0])
+        #expect(restored.quarantinedNodes == [nodes[0]])
+    }
+
+    @Test func `at version 5 the table keeps several quarantines, and a late decision renews none`() throws {
+        var (table, changed) = (SliceTable(sliceCount: 4), [Int]())
+        let settings = ClusterSettings(replicas: 1, partition: .safe, fenceDelayMilliseconds: 600)
+        table.adopt(ClusterProfile(version: .fifth, id: 1, settings: settings))
+        func record(_ node: NodeID, _ state: Quarantine.State) {
+            table.apply(.quarantine(Quarantine(node: node, evidence: evidence, state: state)), at: 1, changed: &changed)
+        }
+        for node in nodes { record(node, .inRing) }
+        #expect(table.quarantinedNodes == Array(nodes[..<Quarantine.activeMax]))
+        record(nodes[0], .lifted)
+        record(nodes[0], .outOfRing)
+        #expect(!table.isQuarantined(nodes[0]))
+        for number: UInt64 in 10..<40 { record(NodeID(high: 0, low: number), .lifted) }
+        record(nodes[4], .inRing)
+        record(nodes[4], .lacksRoom)
+        var buffer = ByteBuffer()
+        table.encode(into: &buffer)
+        let restored = try buffer.array().withUnsafeBytes { try SliceTable(decoding: $0) }
+        #expect(restored.quarantines == table.quarantines && restored.quarantines.count == 12)
+    }
+
+    @Test func `below version 5 a quarantine has the state that release 0.5 reads`() {
+        var judge = QuarantineJudge()
+        let action = judge.judge(nodes[0], evidence, hasObstacle: false, version: .fourth, now: time(0))
+        #expect(action == .record(Quarantine(node: nodes[0], evidence: evidence, state: .timed)))
+        #expect(Quarantine.State.timed.rawValue == 1)
+    }
+
+    @Test func `a node that lacked room leaves the ring once its items fit`() {
+        var judge = QuarantineJudge()
+        judge.follow([Quarantine(node: nodes[0], evidence: evidence)], now: time(0))
+        #expect(judge[nodes[0]]?.isDueToLeaveRing(delay: 5000, now: time(4999)) == false)
+        var states: [Quarantine.State?] = []
+        for (second, fits) in zip(5..., [false, false, true]) {
+            let now = time(UInt64(second) * 1000)
+            #expect(judge[nodes[0]]?.isDueToLeaveRing(delay: 5000, now: now) == true)
+            if case .record(let new)? = judge.review(nodes[0], .init(fits: fits), now: now) {
+                judge.follow([new], now: now)
+                states.append(new.state)
+            }
+            #expect(judge[nodes[0]]?.isOutOfRing(delay: 5000, now: now) == fits)
+        }
+        #expect(states == [.lacksRoom, .outOfRing])
     }
 }

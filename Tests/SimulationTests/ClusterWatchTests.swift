@@ -98,9 +98,8 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
         #expect(finding { $0.noteRequests(bytes: 400) } == nil)
     }
 
-    @Test func `a member that was down for the delay explains them, and a quarantine is a known fault`() {
+    @Test func `a member that was down for the delay explains them`() {
         #expect(finding { $0.noteShrinking() } == nil)
-        #expect(finding { $0.noteLongQuarantine() }?.knownFault == .quarantineEvicts)
     }
 }
 

@@ -7,6 +7,8 @@ package struct SickEvidence: Hashable, Sendable, CustomStringConvertible {
         case largePackets
         case failingDisk
         case slowDisk
+        /// The node is fenced or silent again and again. From cluster version 5 on.
+        case flapping
     }
 
     package var cause: Cause
@@ -38,6 +40,7 @@ package struct SickEvidence: Hashable, Sendable, CustomStringConvertible {
         case .largePackets: "loses large packets, probably because of a wrong MTU"
         case .failingDisk: "has a failing disk"
         case .slowDisk: "has a slow disk"
+        case .flapping: "was unreachable at least three times within a minute"
         }
     }
 }

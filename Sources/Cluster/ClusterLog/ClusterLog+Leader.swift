@@ -198,7 +198,7 @@ extension ClusterLog {
             !table.hasEnded(owner)
                 && member(owner.node).map { $0.nodeGeneration == owner && $0.isStaying } == true
         }
-        if live.count > 1, let sick = table.quarantinedNode { live.removeAll { $0.node == sick } }
+        for sick in table.quarantinedNodes where live.count > 1 { live.removeAll { $0.node == sick } }
         let isLive = Set(live)
         return assignments(max: configuration.assignmentsMax * emptyStartsMax) { slice in
             let row = table[slice]

@@ -1,38 +1,56 @@
 package import ClusterCore
 
-/// The latest quarantine in the log, from cluster version 4 on. It applies to all generations of its node.
+/// The latest quarantine of a node, from cluster version 4 on. It applies to all generations of that node.
 package struct Quarantine: Hashable, Sendable {
+    /// The last three need cluster version 5.
+    package enum State: UInt8, Sendable {
+        case lifted
+        /// Each member takes the node out of its ring after the re-replication delay.
+        case timed
+        /// The node stays in the ring, so its slices are not copied to other nodes.
+        case inRing
+        /// The same after the re-replication delay, because the other nodes have no room for its items.
+        case lacksRoom
+        case outOfRing
+    }
+
+    /// The most nodes that are quarantined at a time, from cluster version 5 on.
+    package static let activeMax = 4
+    /// The table keeps so many lifted quarantines, to recognize relapses.
+    static let liftedMax = 8
+
     package var node: NodeID
     package var evidence: SickEvidence
     /// How many quarantines of the same node came shortly before it.
     package var relapses: UInt8
-    /// False once it has been lifted.
-    package var isActive = true
+    package var state: State
 
-    package init(node: NodeID, evidence: SickEvidence, relapses: UInt8 = 0) {
+    package var isActive: Bool { state != .lifted }
+
+    package init(node: NodeID, evidence: SickEvidence, relapses: UInt8 = 0, state: State = .inRing) {
         self.node = node
         self.evidence = evidence
         self.relapses = relapses
+        self.state = state
     }
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
         node = try reader.nodeID()
         evidence = try SickEvidence(&reader)
         relapses = try reader.integer()
-        let flag: UInt8 = try reader.integer()
-        guard flag < 2 else { throw MalformedBytes() }
-        isActive = flag == 1
+        guard let state = State(rawValue: try reader.integer()) else { throw MalformedBytes() }
+        self.state = state
     }
 
     func append(to buffer: inout ByteBuffer) {
         buffer.append(node)
         evidence.append(to: &buffer)
         buffer.append(relapses)
-        buffer.append(isActive ? 1 as UInt8 : 0)
+        buffer.append(state.rawValue)
     }
 }
 
-/// What the log still assigns to the quarantined node.
+/// What the log still assigns to a quarantined node.
 package struct QuarantinedSlices: Hashable, Sendable {
     /// Slices that no other node has in sync.
     package var lastCopies = 0
@@ -44,12 +62,38 @@ package struct QuarantinedSlices: Hashable, Sendable {
 }
 
 extension SliceTable {
-    package var quarantinedNode: NodeID? { quarantine.flatMap { $0.isActive ? $0.node : nil } }
+    package var quarantinedNodes: [NodeID] { quarantines.filter(\.isActive).map(\.node) }
+
+    package func isQuarantined(_ node: NodeID) -> Bool { quarantines.contains { $0.isActive && $0.node == node } }
+
+    /// How many quarantines the table can hold, lifted ones included.
+    var quarantinesMax: Int {
+        let version = profile?.version ?? .first
+        return version >= .fifth ? Quarantine.activeMax + Quarantine.liftedMax : version >= .fourth ? 1 : 0
+    }
+
+    /// Applies a `quarantine` entry.
+    mutating func record(_ new: Quarantine) {
+        let allowsSeveral = quarantinesMax > 1
+        if !isQuarantined(new.node) {
+            // A decision about the ring must not renew a quarantine that was lifted just before it.
+            guard new.state != .lacksRoom, new.state != .outOfRing,
+                quarantinedNodes.count < (allowsSeveral ? Quarantine.activeMax : 1)
+            else { return }
+        }
+        quarantines.removeAll { $0.node == new.node || !allowsSeveral }
+        quarantines.append(new)
+        if quarantines.count(where: { !$0.isActive }) > Quarantine.liftedMax,
+            let oldest = quarantines.firstIndex(where: { !$0.isActive })
+        {
+            quarantines.remove(at: oldest)
+        }
+    }
 
     /// Looks at all rows.
-    package var quarantinedSlices: QuarantinedSlices {
+    package func quarantinedSlices(of node: NodeID) -> QuarantinedSlices {
         var slices = QuarantinedSlices()
-        guard let node = quarantinedNode, let slot = slot(of: node) else { return slices }
+        guard let slot = slot(of: node) else { return slices }
         for slice in 0..<sliceCount {
             let row = self[slice]
             if row.hasLastCopy(at: slot) {

@@ -45,7 +45,7 @@ extension SliceTable {
             buffer.append(UInt8(inSync.count))
             for replica in inSync { buffer.appendInteger(replica) }
         }
-        quarantine?.append(to: &buffer)
+        for quarantine in quarantines { quarantine.append(to: &buffer) }
     }
 
     /// Reads a table; all bytes must belong to it.
@@ -73,7 +73,7 @@ extension SliceTable {
             }
             return row
         }
-        if reader.remaining > 0, profile?.version ?? .first >= .fourth { quarantine = try Quarantine(&reader) }
+        while reader.remaining > 0, quarantines.count < quarantinesMax { quarantines.append(try Quarantine(&reader)) }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
 

@@ -27,8 +27,8 @@ package struct SliceTable: Hashable, Sendable {
     package private(set) var branches = BranchTable()
     /// Nil at cluster version 1.
     package private(set) var profile: ClusterProfile?
-    /// Nil if no node was ever quarantined in this branch.
-    package internal(set) var quarantine: Quarantine?
+    /// The quarantines of this branch, at most one for each node, in the order of their last changes.
+    package internal(set) var quarantines: [Quarantine] = []
     /// The sum of the rows' digests.
     private var rowsDigest: UInt64 = 0
     /// For each slot, the number of rows that name it as the previous primary; no entry for none.
@@ -193,7 +193,7 @@ package struct SliceTable: Hashable, Sendable {
     ) -> SliceTable {
         var table = self
         table.appliedIndex = sharedIndex + 1
-        table.quarantine = nil
+        table.quarantines = []
         table.branches = branches.branched(Branch(founder: founder, sharedIndex: sharedIndex))
         var changed: [Int] = []
         for nodeGeneration in activeGenerations + unfinishedEnds
@@ -265,9 +265,9 @@ package struct SliceTable: Hashable, Sendable {
             for slices in emptied { update(slices, at: index, changed: &changed) { $0.empty(at: index) } }
         case .resume(let nodeGeneration, let last): resume(nodeGeneration, after: last, at: index, changed: &changed)
         case .configure(let profile): adopt(profile)
-        case .quarantine(let new): if quarantinedNode == nil || quarantinedNode == new.node { quarantine = new }
+        case .quarantine(let new): record(new)
         case .abandon(let nodeGeneration):
-            if quarantinedNode == nodeGeneration.node { stopWaiting(for: nodeGeneration, at: index, changed: &changed) }
+            if isQuarantined(nodeGeneration.node) { stopWaiting(for: nodeGeneration, at: index, changed: &changed) }
         }
     }
 

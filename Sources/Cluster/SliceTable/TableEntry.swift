@@ -27,9 +27,9 @@ package enum TableEntry: Hashable, Sendable {
     /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
     /// A version is proposed only when all members support it.
     case configure(ClusterProfile)
-    /// Begins or lifts a quarantine. It has no effect while another node is quarantined. From cluster version 4 on.
+    /// Begins, changes or lifts a quarantine. Cluster version 4 allows one at a time, and version 5 `Quarantine.activeMax`.
     case quarantine(Quarantine)
-    /// No slice waits any longer for the next generation of the quarantined node. From cluster version 4 on.
+    /// No slice waits any longer for the next generation of a quarantined node. From cluster version 4 on.
     case abandon(NodeGeneration)
 }
 

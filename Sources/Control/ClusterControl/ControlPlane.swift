@@ -322,7 +322,7 @@ package struct ControlPlane: ~Copyable {
 
     /// Whether all members are alive and the ring is settled, so that no timeout can change it.
     private var areAllWell: Bool {
-        guard !lifecycle.isStopping, membership.isJoined, ring.isSettled, quarantinedNode == nil else { return false }
+        guard !lifecycle.isStopping, membership.isJoined, ring.isSettled, quarantinedNodes.isEmpty else { return false }
         return membership.members.allSatisfy { $0.liveness == .alive }
     }
 

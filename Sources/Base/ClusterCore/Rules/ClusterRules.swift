@@ -98,6 +98,18 @@ package struct ClusterRules: RuleSet {
     package var abandonsStuckLastCopies = true
     /// A primary removes a late replica only after a full-size probe has reached another node.
     package var sickPrimariesKeepReplicas = true
+    /// A quarantined node stays in the ring unless its items fit on the others.
+    package var quarantineNeedsRoom = true
+    /// Several sick nodes are compared with the healthy ones, and not with each other.
+    package var comparesWithHealthyNodes = true
+    /// With several sick nodes, a quarantine needs a healthy copy of each slice and a quorum of healthy voters.
+    package var quarantineKeepsHealthyCopies = true
+    /// Repeated fences and silences are evidence against a node.
+    package var findsFlappingNodes = true
+    /// They are no evidence while other nodes have them too.
+    package var comparesFlappingNodes = true
+    /// The drain of a node that cannot follow the log is refused.
+    package var refusesStuckDrains = true
 
     package init() {}
 }

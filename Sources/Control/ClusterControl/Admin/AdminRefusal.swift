@@ -46,6 +46,8 @@ package enum AdminRefusal: Error, Hashable, Sendable {
     /// The same where a disk tier is involved.
     case tooLittleSpace(name: String, storedBytes: UInt64, freeBytes: UInt64)
     case notDraining
+    /// The member runs, but cannot follow the cluster log.
+    case losesLargePackets(name: String)
 
     // Forget.
 
@@ -101,6 +103,11 @@ extension AdminRefusal: CustomStringConvertible, CustomDebugStringConvertible {
             the other nodes have only \(Readable.bytes(Int(clamping: freeBytes))) free in memory and on disk, but \
             \(name) stores \(Readable.bytes(Int(clamping: storedBytes))); add disk space, memory or a node, or pass \
             --force
+            """
+        case .losesLargePackets(let name):
+            """
+            \(name) loses large packets, so it cannot finish a drain: correct its MTU, or stop its process, wait until \
+            it is down and run 'henge forget \(name)'
             """
         case .notDraining: "the node is not being drained"
         case .notInCluster: "this node is not part of a cluster: send the request to a cluster member"

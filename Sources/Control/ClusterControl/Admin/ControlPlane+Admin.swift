@@ -49,6 +49,9 @@ extension ControlPlane {
             let outcome = carryOut(order, by: caller, &call)
             return requests.record(outcome)
         }
+        if order == .drain || order == .drainByForce, let refusal = drainRefusal(of: index, now: call.now.instant) {
+            return requests.record(.refused(refusal))
+        }
         let peer = PeerNumber(UInt32(index))
         let (id, isSent) = requests.order(peer, peers: peers, now: call.now.instant)
         if isSent { call.turn.send(.order(id: id, order, by: caller), to: peer) }
@@ -102,7 +105,8 @@ extension ControlPlane {
         guard leaseUntil > now.instant else {
             return .refused(.forgetWithoutQuorum(ownName: membership.ownRecord.name))
         }
-        return record.isLiving ? .refused(.forgetLiving(name: record.name, record.liveness)) : .accepted
+        guard record.isLiving else { return .accepted }
+        return .refused(drainRefusal(of: index, now: now.instant) ?? .forgetLiving(name: record.name, record.liveness))
     }
 
     /// Force bootstrap: forms a cluster with the seeds that answer, if any. This causes a split brain if a cluster is

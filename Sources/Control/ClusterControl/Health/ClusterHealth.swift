@@ -173,7 +173,9 @@ package struct ClusterCondition: Hashable, Sendable {
         // A planned change must not hide an unplanned failure.
         if let plan, missing.isEmpty || !isTight { return changing(plan) }
         if isTight { return atRisk }
-        if unsettled > 0 { return changing("\(Readable.count(unsettled)) slices are rebalancing or resyncing") }
+        if unsettled > 0 {
+            return changing(quarantineSummary ?? "\(Readable.count(unsettled)) slices are rebalancing or resyncing")
+        }
         let sentence =
             (absent.isEmpty && impairments.isEmpty && trouble == nil ? "healthy; " : "fully replicated; ")
             + failureTolerance
@@ -183,10 +185,12 @@ package struct ClusterCondition: Hashable, Sendable {
     /// The members that are absent unexpectedly.
     private var missing: [Member] { absent.filter { $0.expectedMilliseconds == nil } }
 
-    /// A sick member, unless a failure is more urgent. It may look cut off, which is then only a symptom.
+    /// A sick member, unless a failure is more urgent. It may look cut off or be fenced, which is then only a symptom.
     private var sickness: Impairment? {
         let sick = impairments.filter { $0.state != .relayed }
-        let isExplained = missing.allSatisfy { member in member.isCutOff && sick.contains { $0.member == member.name } }
+        let isExplained = missing.allSatisfy { member in
+            (member.isCutOff || member.isNotYetDown) && sick.contains { $0.member == member.name }
+        }
         return isExplained ? sick.first : nil
     }
 

@@ -16,6 +16,7 @@ package struct MemberView: Sendable {
     package var lateCount: UInt64 = 0
     /// From this node; nil for itself, for a member that is down, and before the first answer.
     package var roundTripMicroseconds: UInt64?
+    var sickness: SickMember?
 }
 
 extension MemberRecord {

@@ -34,6 +34,7 @@ extension ControlPlane {
     /// The members, sorted by name.
     package mutating func memberViews(_ now: Now) -> [MemberView] {
         refreshReport()
+        let sick = sickMembers(now: now.instant)
         let members = presentMembers.map { index, record in
             let number = PeerNumber(UInt32(index))
             let share = ring.share(of: number)
@@ -46,7 +47,8 @@ extension ControlPlane {
                 desiredSlices: share.ownedSlices,
                 isExpectedBack: !record.isLiving && expectedMilliseconds(index, now.instant) != nil,
                 lateCount: peers[index].lateCount,
-                roundTripMicroseconds: membership.roundTrips(to: record.id)?.microseconds
+                roundTripMicroseconds: membership.roundTrips(to: record.id)?.microseconds,
+                sickness: sick.first { $0.id == record.id }
             )
         }
         return members.sorted { $0.record.name < $1.record.name }

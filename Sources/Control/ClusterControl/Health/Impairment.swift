@@ -16,27 +16,13 @@ package struct Impairment: Hashable, Sendable {
     package let cause: String
     package let evidence: String
     let remedy: String
+    /// The member is quarantined and still in the ring, so nothing resyncs its slices.
+    var holdsBackReplicas = false
 
     var sentence: String {
         "\(member) \(state == .relayed ? "has a broken link" : "is \(state.rawValue)"): \(evidence)"
     }
     var warning: String { "\(sentence); \(remedy)" }
-
-    init(_ sick: SickMember) {
-        (member, state) = (sick.name, sick.isQuarantined ? .quarantined : .sick)
-        let obstacle = sick.isQuarantined ? nil : sick.obstacle
-        evidence = "it \(sick.evidence)" + (obstacle.map { ", and is not quarantined because \($0)" } ?? "")
-        let (label, check): (String, String) =
-            switch sick.evidence.cause {
-            case .pauses: ("pauses", "CPU limit, swap and other load")
-            case .lateAnswers: ("late_answers", "network interface")
-            case .largePackets: ("large_packets", "MTU")
-            case .failingDisk: ("failing_disk", "disk")
-            case .slowDisk: ("slow_disk", "disk")
-            }
-        cause = label
-        remedy = "check the \(check) of \(sick.name)" + (sick.isQuarantined ? ", which then returns by itself" : "")
-    }
 
     private init(relayed name: String, links: [RelayedLink], gateways: Int) {
         (member, state, cause) = (name, .relayed, "broken_link")

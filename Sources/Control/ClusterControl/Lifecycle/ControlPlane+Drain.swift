@@ -29,6 +29,12 @@ extension ControlPlane {
         return .accepted
     }
 
+    /// Why another member's sickness rules out its drain. That member may not know of it.
+    func drainRefusal(of index: Int, now: Instant) -> AdminRefusal? {
+        guard configuration.rules.refusesStuckDrains, peers[index].record?.isLiving == true else { return nil }
+        return sickMembers(now: now).first { $0.id == peers[index].nodeGeneration.node }?.drainRefusal
+    }
+
     mutating func cancelDrain(_ call: inout ControlCall) -> OrderOutcome {
         guard drains.isRunning, !lifecycle.isStopping else { return .refused(.notDraining) }
         drains.end(.cancelled)
@@ -71,7 +77,15 @@ extension ControlPlane {
             $0 > 1 && !peers[$0].isGone && peers[$0].record?.isTombstone == false && !peers.isReachable($0)
         }
         let names = unreachable.map { peers[$0].name }
-        if let reason = drains.note(left: left, unreachable: names, now: call.now.instant) {
+        let quarantined = quarantinedNodes.filter { $0 != log.id && ring.contains($0) }.map { name(of: $0) }
+        let hasQuorum = hasQuorum(now: call.now.instant)
+        if let reason = drains.note(
+            left: left,
+            unreachable: names,
+            quarantined: quarantined,
+            hasQuorum: hasQuorum,
+            now: call.now.instant
+        ) {
             call.effects.append(.log(.drainBlocked(reason)))
         }
         let isDone = left == 0 && replication.isSummaryCurrent && !log.hasVoteToPassOn

@@ -51,6 +51,8 @@ struct DrainLedger: Sendable {
 
     var isRunning: Bool { own?.state == .running }
 
+    var isAnyRunning: Bool { all.contains { $0.state == .running } }
+
     /// - Parameter bytes: the bytes that this node stores.
     mutating func begin(_ task: DrainTask, bytes: UInt64, now: Instant) {
         own = task
@@ -59,9 +61,18 @@ struct DrainLedger: Sendable {
 
     /// Records how many slices are left.
     ///
-    /// - Parameter unreachable: the names of members that this node does not reach.
+    /// - Parameters:
+    ///   - unreachable: the names of members that this node does not reach.
+    ///   - quarantined: the names of other members that are in the ring, but take no slices.
+    ///   - hasQuorum: whether this node takes part in the log. Otherwise the fault is more likely its own.
     /// - Returns: why the drain is blocked, once each time that it becomes blocked.
-    mutating func note(left: Int, unreachable: [String], now: Instant) -> String? {
+    mutating func note(
+        left: Int,
+        unreachable: [String],
+        quarantined: [String] = [],
+        hasQuorum: Bool = true,
+        now: Instant
+    ) -> String? {
         guard var task = own else { return nil }
         let wasBlocked = !task.blocked.isEmpty
         if left != task.left { progressAt = now }
@@ -71,10 +82,26 @@ struct DrainLedger: Sendable {
         task.blocked = ""
         if left > 0, now.milliseconds(since: progressAt) >= Self.stuckMilliseconds {
             task.blocked =
-                unreachable.isEmpty ? "no slice moved for 10 s" : "cannot reach " + unreachable.joined(separator: ", ")
+                if !hasQuorum {
+                    "\(task.node) has no quorum; if the other nodes have one, stop its process and forget it there"
+                } else if !quarantined.isEmpty {
+                    "some slices wait for the quarantine of \(ClusterCondition.list(names: quarantined)) to end"
+                } else {
+                    unreachable.isEmpty
+                        ? "no slice moved for 10 s" : "cannot reach " + unreachable.joined(separator: ", ")
+                }
         }
         own = task
         return wasBlocked || task.blocked.isEmpty ? nil : task.blocked
+    }
+
+    /// Marks the drains that a sickness has stopped. Such a member's own reports may not arrive.
+    mutating func block(_ sick: [SickMember]) {
+        for member in sick {
+            guard let refusal = member.drainRefusal, var task = running(of: member.name) else { continue }
+            task.blocked = refusal.description
+            keep(task)
+        }
     }
 
     /// Ends this node's drain.

@@ -146,7 +146,8 @@ extension ControlPlane {
     private func ringRecords(isRebalancePaused: Bool, _ now: Now) -> [MemberRecord] {
         var records = membership.ringMembers(now: now.instant) { id in isRebalancePaused && ring.contains(id) }
         let delay = configuration.changeable.rereplicationDelayMilliseconds
-        if records.count > 1, let sick = peers.health.judge.node(forMilliseconds: delay, now: now.instant) {
+        for sick in quarantinedNodes
+        where records.count > 1 && peers.health.judge[sick]?.isOutOfRing(delay: delay, now: now.instant) == true {
             records.removeAll { $0.id == sick }
         }
         let own = membership.ownRecord.id

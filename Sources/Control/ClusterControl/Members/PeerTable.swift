@@ -105,7 +105,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// Whether this node calls the peer through a relay.
     func isRelayed(_ index: Int) -> Bool { relaying.relays[peers[index].nodeGeneration.node] != nil }
 
-    func isQuarantined(_ index: Int) -> Bool { peers[index].nodeGeneration.node == health.judge.node }
+    func isQuarantined(_ index: Int) -> Bool { health.judge.nodes.contains(peers[index].nodeGeneration.node) }
 
     func isAway(_ index: Int) -> Bool {
         if index == Self.ownIndex { return false }

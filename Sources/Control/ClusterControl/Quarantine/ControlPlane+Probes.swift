@@ -29,16 +29,17 @@ extension ControlPlane {
             reportHealth(&call)
             if !localLog.isBeingReplaced { judgeQuarantine(&call) }
             advanceHeldDrops(&call)
+            if drains.isAnyRunning { drains.block(sickMembers(now: now)) }
         }
         for node in peers.health.prober.advance(to: now) { sendHealthProbe(to: node, &call) }
     }
 
     private mutating func chooseProbeTargets(_ now: Instant) {
-        let quarantined = peers.health.judge.node
+        let quarantined = quarantinedNodes
         var members: [NodeID] = []
         if supportsQuarantine, log.isVoter {
             for (index, record) in presentMembers where index != PeerTable.ownIndex {
-                if record.id != quarantined,
+                if !quarantined.contains(record.id),
                     record.lifecycle == .joining || peers[index].isStopping || peers.isRelayed(index)
                 {
                     peers.health.prober.forget(record.id)
@@ -54,8 +55,10 @@ extension ControlPlane {
     private mutating func reportHealth(_ call: inout ControlCall) {
         let (now, own) = (call.now.instant, log.id)
         let findings = peers.health.prober.findings(
-            quarantined: peers.health.judge.node,
-            compares: configuration.rules.comparesSickNodes,
+            quarantined: quarantinedNodes,
+            memberCount: log.members.count,
+            version: clusterVersion,
+            rules: configuration.rules,
             now: now
         )
         let disk = supportsQuarantine ? replication.summary.disk : DiskEvidence()
@@ -84,7 +87,7 @@ extension ControlPlane {
             return call.turn.send(to: link.map { Turn.Target.link($0) } ?? .peer(peer)) { echo.append(to: &$0) }
         }
         let isResyncing =
-            node != peers.health.judge.node
+            !quarantinedNodes.contains(node)
             && peers.contains { !$0.isGone && $0.downSince == nil && $0.report.moving > 0 }
         peers.health.prober.receive(probe, from: node, isResyncing: isResyncing, now: now)
         if probe.isFullSize { peers.health.noteFullSizeEcho(now: now) }

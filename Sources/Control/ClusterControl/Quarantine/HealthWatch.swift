@@ -1,7 +1,8 @@
 import ClusterCore
+import HashRing
 import SliceTable
 
-// Finds a node that runs but is far worse than the others, and takes its slices away.
+// Finds nodes that run but are far worse than the others, and takes their slices away.
 //
 //   late traffic ──▶ HealthBoard: suspects ──▶ Prober, at the voters ──▶ HealthBoard: findings ──▶ QuarantineJudge ──▶ log
 //
@@ -25,11 +26,14 @@ struct HealthWatch: Sendable {
     private(set) var heldDrops: [HeldDrop] = []
     /// When the last full-size echo came.
     private var provenAt: Instant?
-    private var counted: (digest: UInt64, node: NodeID?, slices: QuarantinedSlices)?
+    /// The slices of quarantined nodes in the table with that digest. Looked up only.
+    private var counted: (digest: UInt64, slices: [NodeID: QuarantinedSlices]) = (0, [:])
+    /// The last rings that the leader has built to see whether a node's items fit, the oldest first.
+    private var rings: [Ring] = []
     private var nextReview = Instant(nanoseconds: 0)
 
     var nextDeadline: Instant {
-        let isIdle = prober.isIdle && board.isEmpty && judge.node == nil && heldDrops.isEmpty
+        let isIdle = prober.isIdle && board.isEmpty && judge.nodes.isEmpty && heldDrops.isEmpty
         return min(prober.nextDeadline, isIdle ? .distantFuture : nextReview)
     }
 
@@ -40,12 +44,29 @@ struct HealthWatch: Sendable {
         return true
     }
 
-    /// Counts them only if the table has changed.
-    mutating func quarantinedSlices(in table: SliceTable) -> QuarantinedSlices {
-        if let counted, counted.digest == table.digest, counted.node == table.quarantinedNode { return counted.slices }
-        let slices = table.quarantinedSlices
-        counted = (table.digest, table.quarantinedNode, slices)
-        return slices
+    /// What the log and the probes show about a quarantined node. Its slices are counted only if the table has changed.
+    mutating func facts(
+        about node: NodeID,
+        in table: SliceTable,
+        voters: [NodeID],
+        now: Instant
+    ) -> QuarantineCase.Facts {
+        if counted.digest != table.digest { counted = (table.digest, [:]) }
+        let slices = counted.slices[node] ?? table.quarantinedSlices(of: node)
+        counted.slices[node] = slices
+        return QuarantineCase.Facts(
+            slices: slices,
+            passes: board.passes(node, voters: voters),
+            canServe: prober.isAnswering(node, now: now) && table.activeGenerations.contains { $0.node == node }
+        )
+    }
+
+    /// A ring takes milliseconds to build, so this keeps one for each quarantine.
+    mutating func ring(of members: [RingMember], replicas: Int) -> Ring {
+        if let known = rings.first(where: { $0.members == members && $0.replicas == replicas }) { return known }
+        let ring = Ring(members: members, replicas: replicas)
+        rings = rings.suffix(Quarantine.activeMax - 1) + [ring]
+        return ring
     }
 
     mutating func noteFullSizeEcho(now: Instant) { provenAt = now }

@@ -33,6 +33,10 @@ struct ProbeHistory: Sendable {
     private static let lateMilliseconds: (usual: UInt64, inResync: UInt64) = (25, 150)
     private static let lateCountMin = 5
     private static let lateOneInMax = 200
+    /// A late echo that took this long shows an outage. TCP repairs a single loss sooner.
+    private static let outageMilliseconds: UInt64 = 250
+    /// A calm member has at most so many late echoes in the window, and is paused for less than this share of it.
+    private static let calm = (lateCount: 2, percent: 20)
     /// An open probe of this age has stalled its connection: one that has ended, or the present one.
     private static let stallMilliseconds: (ended: UInt64, present: UInt64) = (400, 1500)
     private static let timeoutMilliseconds: UInt64 = 5000
@@ -50,6 +54,8 @@ struct ProbeHistory: Sendable {
     private var stalledConnections = 0
     private(set) var probedAt = Instant(nanoseconds: 0)
     private var troubleAt: Instant?
+    /// When a probe last took `outageMilliseconds`, unless a pause is known to explain that.
+    private var silentAt: Instant?
 
     // MARK: - Probes
 
@@ -64,8 +70,15 @@ struct ProbeHistory: Sendable {
         return probe
     }
 
-    mutating func receive(_ echo: HealthProbe, ownPausedMilliseconds: UInt32, isResyncing: Bool, now: Instant) {
-        guard let (probe, sentAt) = open, probe.number == echo.number else { return }
+    /// - Returns: the time of an outage that the previous probe has met.
+    @discardableResult
+    mutating func receive(
+        _ echo: HealthProbe,
+        ownPausedMilliseconds: UInt32,
+        isResyncing: Bool,
+        now: Instant
+    ) -> ClosedRange<Instant>? {
+        guard let (probe, sentAt) = open, probe.number == echo.number else { return nil }
         open = nil
         if probe.isFullSize { stalledConnections = 0 }
         let previous = exchange(
@@ -76,13 +89,19 @@ struct ProbeHistory: Sendable {
         guard let previous, sentAt.milliseconds(since: previous.at) < PauseMeter.lingerMilliseconds / 2 else {
             // The last sample cannot be judged without the next one.
             if !samples.isEmpty { samples[samples.count - 1].networkMilliseconds = 0 }
-            return
+            if now.milliseconds(since: sentAt) >= Self.outageMilliseconds { silentAt = now }
+            return nil
         }
         let paused = UInt64(echo.pausedMilliseconds &- previous.paused.member)
         let ownPaused = UInt64(ownPausedMilliseconds &- previous.paused.own)
         samples.removeFirst(samples.partitionPoint { now.milliseconds(since: $0.sentAt) > Self.windowMilliseconds })
+        var outage: ClosedRange<Instant>?
         if !samples.isEmpty {
             judgeLastSample(pausedMilliseconds: paused, isResyncing: isResyncing, now: now)
+            let last = samples[samples.count - 1]
+            if last.isLate, last.networkMilliseconds >= Self.outageMilliseconds + paused {
+                (outage, silentAt) = (last.sentAt...now, now)
+            }
         }
         let (elapsed, alone) = (now.milliseconds(since: sentAt), paused - min(paused, ownPaused))
         let isPause = alone >= Self.pauseMillisecondsMin
@@ -94,6 +113,7 @@ struct ProbeHistory: Sendable {
                 networkMilliseconds: elapsed - min(elapsed, paused + ownPaused)
             )
         )
+        return outage
     }
 
     /// A pause between writing an echo and sending it shows only in the next one, so a sample is judged then.
@@ -110,7 +130,10 @@ struct ProbeHistory: Sendable {
 
     /// The control connection has ended, or a new one works.
     mutating func noteConnectionChange(now: Instant) {
-        if openMilliseconds(now) >= Self.stallMilliseconds.ended { stalledConnections += 1 }
+        if openMilliseconds(now) >= Self.stallMilliseconds.ended {
+            stalledConnections += 1
+            silentAt = now
+        }
         open = nil
         lastEcho = nil
         sentCount = 0
@@ -126,6 +149,25 @@ struct ProbeHistory: Sendable {
             || troubleAt.map { now.milliseconds(since: $0) < Self.faultMillisecondsMin } == true
     }
 
+    /// Whether the member may be flapping. Only probes that are under way can tell an outage from a pause.
+    func wasSilent(withinMilliseconds limit: UInt64, now: Instant) -> Bool {
+        silentAt.map { now.milliseconds(since: $0) < limit } ?? false
+    }
+
+    /// Whether the probes show neither overload nor packet loss.
+    func isCalm(now: Instant) -> Bool {
+        lateCount(Self.windowMilliseconds, now) <= Self.calm.lateCount
+            && !wasSilent(withinMilliseconds: Self.windowMilliseconds, now: now)
+            && openMilliseconds(now) < Self.stallMilliseconds.ended
+            && pausedPercent(Self.faultMillisecondsMin, now) < Self.calm.percent
+    }
+
+    /// Orders members from the healthy to the sick: the shares of paused time and of late echoes, in thousandths.
+    func severity(now: Instant) -> Int {
+        let all = recent(Self.windowMilliseconds, now)
+        return 10 * pausedPercent(Self.windowMilliseconds, now) + 1000 * all.count(where: \.isLate) / max(1, all.count)
+    }
+
     func wasLate(now: Instant) -> Bool { lateCount(Self.faultMillisecondsMin, now) > 0 }
 
     /// Whether the member answers, and has been probed for long enough to compare another with it.
@@ -137,6 +179,7 @@ struct ProbeHistory: Sendable {
     /// Whether a quarantined member looks healthy.
     func passes(now: Instant) -> Bool {
         isReference(now: now) && stalledConnections == 0 && lateCount(Self.passMilliseconds, now) == 0
+            && !wasSilent(withinMilliseconds: Self.passMilliseconds, now: now)
             && pausedPercent(Self.passMilliseconds, now) < Self.rarePauses.percent / 2
     }
 

@@ -1,112 +1,83 @@
 import ClusterCore
 import SliceTable
 
-/// Decides when a quarantine begins and ends, and when its node is fenced. Every node follows the log with it, and the
-/// leader acts.
+/// Decides when quarantines begin and end, and when their nodes are fenced or leave the ring. Every node follows the log
+/// with it, and the leader acts.
 struct QuarantineJudge: Sendable {
     enum Action: Equatable {
         case record(Quarantine)
-        case fence(abandonsLastCopies: Bool)
+        case fence(NodeID, abandonsLastCopies: Bool)
     }
 
-    /// The first probation. It doubles with each relapse, up to 640 s.
-    private static let probationMillisecondsMin: UInt64 = 10_000
-    private static let relapsesMax: UInt8 = 6
-    /// A quarantine this soon after the same node's last one is a relapse.
-    private static let relapseMilliseconds: UInt64 = 3_600_000
-    /// For how long the node may hand off before it is fenced.
-    private static let handoffMilliseconds: UInt64 = 500
-    private static let lastCopyMilliseconds: UInt64 = 10_000
-    /// An obstacle must last this long to lift a quarantine, because a fenced node may be back in a moment.
-    private static let obstacleMilliseconds: UInt64 = 1000
-    /// For this long after an obstacle no quarantine begins, so that replicas can catch up.
+    /// For this long after an obstacle or a lifted quarantine none begins, so that replicas can catch up.
     private static let calmMilliseconds: UInt64 = 3000
+    /// The time between two actions about a node, and between the beginnings of two quarantines.
     private static let retryMilliseconds: UInt64 = 500
 
-    /// The log's latest quarantine, and when this node saw it begin or end.
-    private(set) var latest: Quarantine?
-    private var changedAt = Instant(nanoseconds: 0)
-    private var passingSince: Instant?
-    private var obstacleSince: Instant?
-    private var idleUntil = Instant(nanoseconds: 0)
-    /// The node's last copies, and since when it has had so many.
-    private var lastCopies: (count: Int, since: Instant)?
+    /// In the order of the log's quarantines.
+    private var cases: [QuarantineCase] = []
+    /// The quarantined nodes.
+    private(set) var nodes: [NodeID] = []
+    private var nextBeginning = Instant(nanoseconds: 0)
+    /// Until when nothing is done about a node. Looked up only.
+    private var idleUntil: [NodeID: Instant] = [:]
 
-    var node: NodeID? { latest.flatMap { $0.isActive ? $0.node : nil } }
+    /// Nil unless the node is quarantined.
+    subscript(node: NodeID) -> QuarantineCase? { cases.first { $0.quarantine.node == node && $0.quarantine.isActive } }
 
-    var probationMilliseconds: UInt64 {
-        Self.probationMillisecondsMin << UInt64(min(latest?.relapses ?? 0, Self.relapsesMax))
-    }
-
-    /// The node, if it has been quarantined for so long.
-    func node(forMilliseconds milliseconds: UInt64, now: Instant) -> NodeID? {
-        now.milliseconds(since: changedAt) >= milliseconds ? node : nil
-    }
-
-    /// The log's quarantine has changed.
-    mutating func follow(_ quarantine: Quarantine?, now: Instant) {
-        self = QuarantineJudge()
-        latest = quarantine
-        changedAt = now
-        if node == nil { idleUntil = now.advanced(byMilliseconds: Self.calmMilliseconds) }
-    }
-
-    /// This node does not lead, so it has not watched the node without a gap.
-    mutating func standBy() {
-        passingSince = nil
-        obstacleSince = nil
-        lastCopies = nil
-    }
-
-    /// Decides about a sick node while none is quarantined.
-    mutating func judge(_ sick: NodeID, _ evidence: SickEvidence, hasObstacle: Bool, now: Instant) -> Action? {
-        if hasObstacle { idleUntil = now.advanced(byMilliseconds: Self.calmMilliseconds) }
-        var new = Quarantine(node: sick, evidence: evidence)
-        if let latest, latest.node == sick, now.milliseconds(since: changedAt) < Self.relapseMilliseconds {
-            new.relapses = min(latest.relapses, Self.relapsesMax - 1) + 1
+    /// Takes the log's quarantines. Returns the nodes whose quarantine has ended, and the quarantines that have begun.
+    @discardableResult
+    mutating func follow(_ quarantines: [Quarantine], now: Instant) -> (ended: [NodeID], begun: [Quarantine]) {
+        cases = quarantines.map { new in
+            var known = cases.first { $0.quarantine.node == new.node } ?? QuarantineCase(new, now: now)
+            known.follow(new, now: now)
+            return known
         }
-        return paced(.record(new), now)
+        let active = quarantines.filter(\.isActive)
+        let before = exchange(&nodes, with: active.map(\.node))
+        let (ended, begun) = (before.filter { !nodes.contains($0) }, active.filter { !before.contains($0.node) })
+        if !ended.isEmpty { nextBeginning = now.advanced(byMilliseconds: Self.calmMilliseconds) }
+        return (ended, begun)
     }
 
-    /// Decides about the quarantined node.
-    ///
-    /// - Parameters:
-    ///   - passes: see `HealthBoard.passes`.
-    ///   - canServe: whether it takes part in the log and answers probes, however slowly.
-    mutating func review(
-        _ slices: QuarantinedSlices,
-        passes: Bool,
-        canServe: Bool,
+    /// This node does not lead.
+    mutating func standBy() {
+        for index in cases.indices { cases[index].standBy() }
+    }
+
+    /// Decides about a sick node that is not quarantined.
+    mutating func judge(
+        _ sick: NodeID,
+        _ evidence: SickEvidence,
         hasObstacle: Bool,
+        version: ClusterVersion = .newest,
+        now: Instant
+    ) -> Action? {
+        if hasObstacle { rest(sick, for: Self.calmMilliseconds, now) }
+        guard max(nextBeginning, idleUntil[sick] ?? now) <= now else { return nil }
+        nextBeginning = now.advanced(byMilliseconds: Self.retryMilliseconds)
+        let relapses = cases.first { $0.quarantine.node == sick }?.nextRelapses(now: now) ?? 0
+        return .record(
+            Quarantine(node: sick, evidence: evidence, relapses: relapses, state: version >= .fifth ? .inRing : .timed)
+        )
+    }
+
+    /// Decides about a quarantined node.
+    mutating func review(
+        _ node: NodeID,
+        _ facts: QuarantineCase.Facts,
         rules: ClusterRules = .all,
         now: Instant
     ) -> Action? {
-        guard var lifted = latest, lifted.isActive else { return nil }
-        lifted.isActive = false
-        passingSince = passes && rules.quarantinedNodesReturn ? passingSince ?? now : nil
-        obstacleSince = hasObstacle ? obstacleSince ?? now : nil
-        if now.milliseconds(since: passingSince ?? now) >= probationMilliseconds
-            || now.milliseconds(since: obstacleSince ?? now) >= Self.obstacleMilliseconds
-        {
-            return paced(.record(lifted), now)
-        }
-        if lastCopies?.count != slices.lastCopies || (slices.lastCopies > 0 && canServe) {
-            lastCopies = (slices.lastCopies, now)
-        }
-        let waited = now.milliseconds(since: lastCopies?.since ?? now)
-        if slices.lastCopies > 0, waited >= Self.lastCopyMilliseconds, !hasObstacle, rules.abandonsStuckLastCopies {
-            return paced(.fence(abandonsLastCopies: true), now)
-        }
-        guard slices.primaries + slices.replicas > 0, !hasObstacle, rules.fencesQuarantinedNodes else { return nil }
-        // A fence interrupts the transfer of last copies, so it waits while they are most of what the node serves.
-        guard slices.lastCopies <= slices.primaries else { return nil }
-        let isDue = slices.primaries == 0 || now.milliseconds(since: changedAt) >= Self.handoffMilliseconds
-        return isDue ? paced(.fence(abandonsLastCopies: false), now) : nil
+        guard let index = cases.firstIndex(where: { $0.quarantine.node == node && $0.quarantine.isActive }),
+            let action = cases[index].review(facts, rules: rules, now: now), idleUntil[node] ?? now <= now
+        else { return nil }
+        rest(node, for: Self.retryMilliseconds, now)
+        return action
     }
 
-    private mutating func paced(_ action: Action, _ now: Instant) -> Action? {
-        guard idleUntil <= now else { return nil }
-        idleUntil = now.advanced(byMilliseconds: Self.retryMilliseconds)
-        return action
+    private mutating func rest(_ node: NodeID, for milliseconds: UInt64, _ now: Instant) {
+        idleUntil = idleUntil.filter { $0.value > now }
+        idleUntil[node] = now.advanced(byMilliseconds: milliseconds)
     }
 }

@@ -37,12 +37,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case closeDropsPipelinedDeletes = "known fault: the unread deletes of a client that timed out never ran"
     /// A copy of the delete stays in a link's send queue, and runs as a new request when the link works again.
     case queuedDeleteRunsLate = "known fault: a failed delete has removed an item that was written after its retries"
-    /// A quarantined node leaves the ring after the re-replication delay, even if the others have no room for its items.
-    case quarantineEvicts = "known fault: a quarantined node's slices were copied to full nodes"
-    /// A node counts as sick only beside the worst other member that is probed.
-    case sickNodesHideEachOther = "known fault: status did not name one of several sick nodes"
-    /// Repeated fences are no evidence against a node.
-    case flappingNodeUnnamed = "known fault: status did not name a node whose port flaps"
 
     package var isKnownFault: Bool { rawValue.hasPrefix("known fault") }
 }

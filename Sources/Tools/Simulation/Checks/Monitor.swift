@@ -309,7 +309,7 @@ extension World {
         for process in alive {
             if process.isPaused { return "\(process.node.name) is paused" }
             let snapshot = process.control.snapshot(now: now(process))
-            if process.control.quarantinedNode != nil { return "a node is quarantined" }
+            if !process.control.quarantinedNodes.isEmpty { return "a node is quarantined" }
             guard case .joined = snapshot.phase else { return "\(process.node.name) has not joined" }
             guard snapshot.lifecycle == .up else { return "\(process.node.name) is \(snapshot.lifecycle)" }
             guard snapshot.hasLease else { return "\(process.node.name) has no lease" }

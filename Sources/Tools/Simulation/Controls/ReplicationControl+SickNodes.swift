@@ -62,5 +62,42 @@ extension ReplicationControl {
             breaks: .promptWrites,
             in: "nodes=3 clients=24 seed=5; \(Scenario.quarantine("n3", .largePackets))"
         ),
+        sick(
+            "quarantineNeedsRoom",
+            \.quarantineNeedsRoom,
+            breaks: .noNeedlessEviction,
+            in: "nodes=3 memory=4194304 pauses=200; moveClients; run 400; fill 90; sicken n3 stutter; run 12000"
+        ),
+        sick(
+            "comparesWithHealthyNodes",
+            \.comparesWithHealthyNodes,
+            breaks: .rightQuarantine,
+            in: "nodes=5 replicas=2; \(Scenario.twoStutter)"
+        ),
+        sick(
+            "quarantineKeepsHealthyCopies",
+            \.quarantineKeepsHealthyCopies,
+            breaks: .rightQuarantine,
+            in: "nodes=5; sicken n4 stutter; sicken n5 stutter; run 7000"
+        ),
+        sick(
+            "findsFlappingNodes",
+            \.findsFlappingNodes,
+            breaks: .rightQuarantine,
+            in: "nodes=3; sicken n3 flappingPort; awaitQuarantine 12000 n3"
+        ),
+        sick(
+            "comparesFlappingNodes",
+            \.comparesFlappingNodes,
+            breaks: .rightQuarantine,
+            in:
+                "nodes=5 replicas=2; \(Array(repeating: "partition n1 n2 n3 | n4 n5; run 1200; heal; run 800; partition n1 | n2 n3 n4 n5; run 1500; heal; run 800", count: 3).joined(separator: "; ")); awaitQuarantine 1"
+        ),
+        sick(
+            "refusesStuckDrains",
+            \.refusesStuckDrains,
+            breaks: .endingDrain,
+            in: "nodes=4; sicken n4 largePackets; awaitQuarantine 10000 n4; drainSick n4 n1"
+        ),
     ]
 }

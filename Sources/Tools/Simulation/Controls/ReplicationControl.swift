@@ -51,6 +51,8 @@ package enum Invariant: String, Sendable {
     case promptWrites = "P6"
     /// A node is quarantined if it is sick and can be spared, and only then.
     case rightQuarantine = "WRONG QUARANTINE"
+    /// The drain of a sick node ends, or is refused with advice that works.
+    case endingDrain = "STUCK DRAIN"
     /// A row that was queried before a delete or flush is not read after it, or with a pool only for a second.
     case freshRows = "STALE ROW"
     case noStampede = "STAMPEDE"

@@ -1,5 +1,7 @@
+import CacheNode
 import ClusterControl
 import ClusterCore
+import PeerProtocol
 
 /// A fault of a machine that goes on running.
 package enum Sickness: String, CaseIterable, Sendable {
@@ -26,7 +28,11 @@ struct SickMachines {
     private static let repairNanoseconds: ClosedRange<UInt64> = 5_000_000...200_000_000
     private static let delayNanoseconds: UInt64 = 150_000_000
 
-    /// These three are looked up only.
+    /// The voters need four outages, and may have missed the first. The next one shows that they are over.
+    private static let flapCountMin = 6
+
+    /// These four are looked up only.
+    private var portDownTimes: [Int: [UInt64]] = [:]
     private var present: [Int: Sickness] = [:]
     private var unplugged: Set<Int> = []
     /// The machines that have given a reason for a quarantine.
@@ -45,8 +51,14 @@ struct SickMachines {
 
     mutating func heal() { (present, unplugged, healCount) = ([:], [], healCount + 1) }
 
-    mutating func setPort(of index: Int, isUp: Bool) {
+    mutating func setPort(of index: Int, isUp: Bool, at time: UInt64) {
         if isUp { unplugged.remove(index) } else { unplugged.insert(index) }
+        if !isUp { portDownTimes[index] = portDownTimes[index, default: []].suffix(Self.flapCountMin - 1) + [time] }
+    }
+
+    /// Whether a machine's port has gone down so often that the voters must have noticed, however short the outages were.
+    func hasFlappedEnough(_ index: Int, since start: UInt64) -> Bool {
+        portDownTimes[index, default: []].count { $0 >= start } >= Self.flapCountMin
     }
 
     var hasPortDown: Bool { !unplugged.isEmpty }
@@ -101,12 +113,12 @@ extension World {
 
     private func flap(_ index: Int) {
         log("the port of \(nodes[index].name) is down")
-        network.sick.setPort(of: index, isUp: false)
+        network.sick.setPort(of: index, isUp: false, at: time)
         // As in a partition, both sides may go on serving.
         for other in isSafe ? [index] : members.map(\.index) { hurt(other) }
         whileSick(after: UInt64.random(in: 300...1500, using: &random)) { [unowned self] in
             log("the port of \(nodes[index].name) is up")
-            network.sick.setPort(of: index, isUp: true)
+            network.sick.setPort(of: index, isUp: true, at: time)
             release()
             whileSick(after: UInt64.random(in: 500...3000, using: &random)) { [unowned self] in flap(index) }
         }
@@ -119,11 +131,27 @@ extension World {
         let (ids, names) = (indices.map { nodes[$0].id }, indices.map { nodes[$0].name })
         let isReached = run(atMostMilliseconds: limit) {
             healthyMembers.allSatisfy { process in
-                (process.control.quarantinedNode.map { [$0] } ?? []) == ids
+                Set(process.control.quarantinedNodes) == Set(ids)
                     && !names.contains(process.control.snapshot(now: now(process)).logLeader ?? "")
             }
         }
         if !isReached { fail("WRONG QUARANTINE after \(limit) ms: expected \(names), and another leader of the log") }
+    }
+
+    /// Fails unless the node soon exits, or the refusal says how to remove it.
+    func drainSick(_ index: Int, asked: Int) {
+        let name = nodes[index].name
+        guard let process = nodes[asked].process else { return fail("STUCK DRAIN: \(nodes[asked].name) does not run") }
+        faults.noteChange(of: .node(index))
+        let id = tell(process) { $0.order(.drainByForce, node: name, &$1) }
+        finishTurn(process, process.threads[0])
+        var outcome: OrderOutcome?
+        let isOver = run(atMostMilliseconds: 6000) {
+            outcome = outcome ?? process.control.takeOrderResults().first { $0.id == id }?.outcome
+            if case .refused(let refusal)? = outcome { return refusal.description.contains("henge forget \(name)") }
+            return nodes[index].process?.isAlive != true
+        }
+        if !isOver { fail("STUCK DRAIN: \(name) still runs, and the answer was \(outcome.map { "\($0)" } ?? "none")") }
     }
 
     /// Runs for so long. No request at a healthy host may take more than `limit` milliseconds, and no slice be unserved for longer.
@@ -139,10 +167,29 @@ extension World {
         guard process.control.isLogLeader, let index = nodes.firstIndex(where: { $0.name == name }) else { return }
         // It counts as a failure, also if only its disk is sick.
         hurt(index)
-        if !network.sick.everSick.contains(index), !hasSickDisk(index, evidence.cause) {
+        let hasFlapped = evidence.cause == .flapping && watch.outages.hasFlapped(index, at: time)
+        if !network.sick.everSick.contains(index), !hasSickDisk(index, evidence.cause), !hasFlapped {
             fail("WRONG QUARANTINE: \(name) is not sick, but \(evidence)")
         } else if options.replicas == 0, process.control.replicas == 0 {
             fail("WRONG QUARANTINE: \(name) has no replicas")
+        } else if process.control.quarantinedNodes.count > 1 {
+            checkSeveralQuarantines(at: process)
+        }
+    }
+
+    private func checkSeveralQuarantines(at leader: Process) {
+        let (quarantined, topology) = (leader.control.quarantinedNodes, leader.control.topology)
+        let healthy = topology.peers.filter { !quarantined.contains($0.nodeGeneration.node) }
+        // A healthy replica may have been dropped as late since the leader's decision, so an owner is as good.
+        let lacking = (0..<Slice.count).count { slice in
+            let owners = topology.desired[(slice * topology.ownerCount)...].prefix(topology.ownerCount)
+            return !healthy.contains {
+                owners.contains($0.number) || leader.control.isInSync($0.nodeGeneration, in: slice)
+            }
+        }
+        if lacking > 0 { fail("WRONG QUARANTINE: \(lacking) slices have only quarantined nodes") }
+        if !leader.control.isQuorum({ !quarantined.contains($0) }) {
+            fail("WRONG QUARANTINE: the other voters are no quorum")
         }
     }
 }

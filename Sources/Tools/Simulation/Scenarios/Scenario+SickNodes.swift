@@ -11,9 +11,12 @@ extension Scenario {
         "sicken \(node) \(sickness); awaitQuarantine 10000 \(node); run 2500; expectLatency 1500 100"
     }
 
-    private static func sick(_ name: String, nodes: Int, _ steps: String) -> Scenario {
+    /// Steps that make two nodes of five sick, and expect both quarantines.
+    static let twoStutter = "sicken n4 stutter; run 100; sicken n5 stutter; awaitQuarantine 6500 n4 n5"
+
+    private static func sick(_ name: String, nodes: Int, options: String = "", _ steps: String) -> Scenario {
         do throws(ScheduleError) {
-            var scenario = try Schedule("nodes=\(nodes) \(sickCluster); \(steps)").scenario
+            var scenario = try Schedule("nodes=\(nodes) \(sickCluster) \(options); \(steps)").scenario
             scenario.name = name
             return scenario
         } catch {
@@ -29,5 +32,12 @@ extension Scenario {
             nodes: 4,
             quarantine("n4", .packetLoss) + "; crash n2; awaitQuarantine 3000"
         ),
+        sick(
+            "a flapping node is quarantined and returns",
+            nodes: 3,
+            "sicken n3 flappingPort; awaitQuarantine 12000 n3; run 2000; expectLatency 4000 100; heal; awaitQuarantine 20000"
+        ),
+        sick("two nodes stutter", nodes: 5, options: "replicas=2", twoStutter + "; run 1500; expectLatency 1500 100"),
+        sick("a quarantined node is drained", nodes: 4, "sicken n4 stutter; awaitQuarantine 10000 n4; drainSick n4 n1"),
     ]
 }

@@ -195,6 +195,8 @@ package struct Scenario: Sendable {
         case sicken(Int, Sickness)
         /// Within so many milliseconds exactly these nodes are quarantined, and another leads the log.
         case awaitQuarantine(UInt64, [Int])
+        /// Asks a healthy member to drain a sick one. The drain must end, or its refusal must say what works.
+        case drainSick(Int, asked: Int)
         /// Runs for that many milliseconds. No request at a healthy host may take longer than the limit.
         case expectLatency(UInt64, limit: UInt64)
     }
@@ -486,6 +488,7 @@ extension Scenario {
         case .burst(let count, let valueBytes): world.burst(count: count, valueBytes: valueBytes)
         case .readBursts(let keys): world.readBursts(keysPerGet: keys)
         case .sicken(let index, let sickness): world.sicken(index, sickness)
+        case .drainSick(let index, let asked): world.drainSick(index, asked: asked)
         case .awaitQuarantine(let limit, let indices): world.awaitQuarantine(of: indices, within: limit)
         case .expectLatency(let milliseconds, let limit): world.expectLatency(milliseconds: milliseconds, limit: limit)
         case .checkBursts: world.checkBursts()

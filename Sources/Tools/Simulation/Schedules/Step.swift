@@ -13,7 +13,7 @@ extension Scenario.Step {
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
         case limitSavedStore
         case awaitVoters, keepVoters, awaitRing
-        case sicken, awaitQuarantine, expectLatency, linkRace
+        case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
         case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
@@ -134,6 +134,7 @@ extension Scenario.Step {
         case .sicken(let node, let sickness): "sicken \(name(node)) \(sickness)"
         case .awaitQuarantine(let limit, let nodes):
             (["awaitQuarantine \(limit)"] + nodes.map(name)).joined(separator: " ")
+        case .drainSick(let node, let asked): "drainSick \(name(node)) \(name(asked))"
         case .expectLatency(let milliseconds, let limit): "expectLatency \(milliseconds) \(limit)"
         case .expectRecovered(let node): "expectRecovered \(name(node))"
         case .diskRace(let race): "diskRace \(race)"
@@ -264,6 +265,7 @@ extension Scenario.Step {
         case .readBursts: self = .readBursts(keysPerGet: Int(try words.number("a number of keys", in: 1...10_000)))
         case .checkBursts: self = .checkBursts
         case .sicken: self = .sicken(try words.node(), try words.choice("sickness"))
+        case .drainSick: self = .drainSick(try words.node(), asked: try words.node())
         case .awaitQuarantine: self = .awaitQuarantine(try words.number("a time"), try words.nodes())
         case .expectLatency: self = .expectLatency(try words.number("a time"), limit: try words.number("a time"))
         case .expectRecovered: self = .expectRecovered(try words.node())
@@ -295,6 +297,7 @@ extension Scenario.Step {
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
             nodes
         case .limitSavedStore(let node, _), .sicken(let node, _), .awaitReady(let node, _), .retire(let node): [node]
+        case .drainSick(let node, let asked): [node, asked]
         case .awaitQuarantine(_, let nodes): nodes
         case .expectLatency, .storeBatch, .deleteBatch, .checkBatch, .fill: []
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
@@ -351,7 +354,7 @@ extension Scenario.Step {
         case .resume, .undrain, .forget, .resumeRebalancing, .awaitEnd, .awaitReady, .awaitSuccessor, .loseSavedStore,
             .limitSavedStore, .removeClones, .install, .finalize, .holdUpgrade, .resumeUpgrade, .setReplicas,
             .setPartition, .setFenceDelay, .expectNoLease, .watchResync, .awaitVersion, .awaitReplicas,
-            .awaitQuarantine, .expectLatency:
+            .awaitQuarantine, .drainSick, .expectLatency:
             .auxiliary
         case .awaitVoters, .keepVoters, .awaitRing: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange

@@ -22,7 +22,7 @@ final class ClusterWatch {
     private var items = ItemsCheck()
     private var truth = TruthCheck()
     private var settledAt: UInt64 = 0
-    private var quarantinedSince: UInt64?
+    private(set) var outages = OutageRecord()
 
     init(_ world: World) { self.world = world }
 
@@ -33,7 +33,8 @@ final class ClusterWatch {
         look()
         switch step {
         case .reset(let machine, _): noteFailure(of: machine)
-        case .drain, .forget, .wipe, .restore, .replaceMachine, .swapAddresses, .setReplicas: items.noteShrinking()
+        case .drain, .drainSick, .forget, .wipe, .restore, .replaceMachine, .swapAddresses, .setReplicas:
+            items.noteShrinking()
         // A slice without a replica moves to another node.
         case .stop where service.shownLosses == 0: items.noteShrinking()
         default: break
@@ -85,7 +86,9 @@ final class ClusterWatch {
     /// Runs all checks.
     func look() {
         if exchange(&settledAt, with: world.monitor.calmSince) != settledAt { items.noteSettled() }
-        for machine in faults.update(presentFaults(), at: world.time) {
+        let failed = faults.update(presentFaults(), at: world.time)
+        outages.note(faults, failed: failed.filter { !world.monitor.stopped.contains($0) }, at: world.time)
+        for machine in failed {
             noteFailure(of: machine)
             // Each broken link is a fault of its own.
             if case .brokenLinks(let peers) = faults[machine] { peers.dropFirst().forEach(noteFailure) }
@@ -190,9 +193,6 @@ final class ClusterWatch {
         for index in faults.indices where faults[index] == .down && hasJustLasted(since: faults.since(index)) {
             items.noteShrinking()
         }
-        let isQuarantining = running.contains { $0.control.quarantinedNode != nil }
-        quarantinedSince = isQuarantining ? quarantinedSince ?? world.time : nil
-        if let quarantinedSince, hasJustLasted(since: quarantinedSince) { items.noteLongQuarantine() }
         let owners = (running.map { $0.control.replicas }.max() ?? 0) + 1
         // A node may evict a large value for a small one, or for a large write that came just before the fault.
         let batchBytes = world.options.load.largeOneIn > 0 ? running.count << 20 : 0
@@ -241,7 +241,6 @@ final class ClusterWatch {
             else { continue }
             var culprit = TruthCheck.Culprit(machine: index, fault: fault, names: [world.nodes[index].name])
             if case .brokenLinks(let peers) = fault { culprit.names += peers.map { world.nodes[$0].name } }
-            culprit.knownFault = knownFault(hiding: fault)
             for (process, condition) in reports where condition.hasLease && mustName(culprit, process, condition) {
                 let observer = (process.node.index, process.node.name)
                 report(
@@ -264,7 +263,13 @@ final class ClusterWatch {
         switch culprit.fault {
         case .down:
             return member.expectedMilliseconds == nil && condition.members.count { !$0.isLiving } <= Self.namesMax
-        case .sick:
+        case .sick(let sickness):
+            if sickness == .flappingPort,
+                observer.control.clusterVersion < .fifth
+                    || !world.network.sick.hasFlappedEnough(culprit.machine, since: faults.changedAt)
+            {
+                return false
+            }
             let voters = condition.members.filter { $0.isVoter && $0.name != member.name }
             let healthy = voters.count { voter in
                 world.members.contains { $0.name == voter.name && faults[$0.index] == nil }
@@ -273,12 +278,5 @@ final class ClusterWatch {
                 && member.lifecycle == .up && healthy >= max(2, voters.count / 2 + 1)
         default: return observer.control.clusterVersion >= .fourth
         }
-    }
-
-    private func knownFault(hiding fault: FaultRecord.Fault) -> Excuse? {
-        guard case .sick(let sickness) = fault else { return nil }
-        if sickness == .flappingPort { return .flappingNodeUnnamed }
-        let sickCount = faults.indices.count { if case .sick = faults[$0] { true } else { false } }
-        return sickCount > 1 ? .sickNodesHideEachOther : nil
     }
 }

@@ -15,8 +15,6 @@ struct ItemsCheck {
     private var requestBytes = (previous: 0, present: 0)
     /// Whether the cluster has had less room for a good reason since it last settled.
     private var hasShrunk = false
-    /// Whether a node has been quarantined for the re-replication delay since then.
-    private var hasLongQuarantine = false
 
     mutating func noteRequests(bytes: Int) { requestBytes.present += bytes }
 
@@ -25,10 +23,8 @@ struct ItemsCheck {
     /// A member has been down for the re-replication delay or has left for good, or an operator wants more replicas.
     mutating func noteShrinking() { hasShrunk = true }
 
-    mutating func noteLongQuarantine() { hasLongQuarantine = true }
-
     mutating func noteSettled() {
-        (hasShrunk, hasLongQuarantine) = (false, false)
+        hasShrunk = false
         endPeriod()
     }
 
@@ -46,8 +42,7 @@ struct ItemsCheck {
             defer { endPeriod() }
             return Finding(
                 text: "ITEMS: \(evictedBytes) of \(storedBytes) bytes were evicted, writes explain \(explained),"
-                    + " and no member was down for the re-replication delay",
-                knownFault: hasLongQuarantine ? .quarantineEvicts : nil
+                    + " and no member was down for the re-replication delay"
             )
         }
         guard !isCalm, !hasShrunk else {

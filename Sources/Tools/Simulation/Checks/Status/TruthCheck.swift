@@ -8,7 +8,6 @@ struct TruthCheck {
         var fault: FaultRecord.Fault
         /// Its own name first. For a broken link, the name of the other end is as good.
         var names: [String]
-        var knownFault: Excuse?
     }
 
     private struct Announcement {
@@ -111,8 +110,7 @@ struct TruthCheck {
         reportedChange = faultsChangedAt
         return Finding(
             text: "TRUTH: \(culprit.names[0]) \(culprit.fault.text) for \((time - faultsChangedAt) / 1_000_000) ms,"
-                + " and \(observer.name) says '\(lines.joined(separator: "; "))'",
-            knownFault: culprit.knownFault
+                + " and \(observer.name) says '\(lines.joined(separator: "; "))'"
         )
     }
 
