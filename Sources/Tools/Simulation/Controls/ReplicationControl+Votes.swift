@@ -18,11 +18,12 @@ extension ReplicationControl {
             breaks: .rightVoters,
             like: "a quarantined node loses its vote"
         ),
+        // The voter that dies is a witness, because a join waits for a dead owner of slices.
         ReplicationControl(
             "growthByReadyMembers",
             NodeRules(raft: .without(\.growsByReadyMembers)),
             breaks: .rightVoters,
-            like: "a node joins as a voter dies"
+            in: "nodes=3 witness=true clients=0; addNode; settle 20000; powerLoss n3; run 700; addNode; keepVoters 1500"
         ),
         ReplicationControl(
             "threeVotersStay",
@@ -54,7 +55,8 @@ extension ReplicationControl {
             "readinessAwaitsVotes",
             NodeRules(raft: .without(\.readinessAwaitsVotes)),
             breaks: .service,
-            like: "three machines are replaced"
+            in: "nodes=3 witness=true clients=0; powerLoss n3; run 700; addNode; awaitReady n4 10000; powerLoss n1;"
+                + " awaitService 6000"
         ),
         ReplicationControl(
             "newcomersReplace",

@@ -33,7 +33,6 @@ extension Scenario {
             nodes: 4,
             [.sicken(0, .packetLoss), .awaitQuarantine(20_000, [0]), .awaitVoters(3, 1500, without: [0])]
         ),
-        patient("a node joins as a voter dies", nodes: 4, [.powerLoss(0), .addNode, .keepVoters(2000)]),
         patient(
             "two of three return from an outage",
             nodes: 3,
