@@ -287,6 +287,11 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if case .unknown = decoded, !request.pointee.isNonIdempotent {
             return repeatLost(id, request, now.instant)
         }
+        // This node has become the primary of a retry. The request fails as at any other primary, so its delete is kept.
+        if case .forgotten = decoded {
+            counters.ambiguous += 1
+            return finish(id, request, ReplyView(reply: .unknown), &delegate, now)
+        }
         reply.withValue { finish(id, request, ReplyView(reply.head, value: $0), &delegate, now) }
     }
 
