@@ -21,16 +21,13 @@ struct EvictionLog: ~Copyable {
     private(set) var count = 0
     var isEnabled = false
     /// See `Shard.repairsLostItems`.
-    var hasRepairs = false
+    var keepsLostItems = false
     /// See `Shard.observeEvictions`.
     var observer: ((_ hash: UInt64, _ lostVersion: UInt64?) -> Void)? { didSet { isObserved = observer != nil } }
     /// Testing this counts no references.
     private var isObserved = false
 
     deinit { entries.deallocate() }
-
-    /// Whether other nodes may have the items, and would supply them.
-    var keepsLostItems: Bool { isEnabled && hasRepairs }
 
     /// Returns false if the eviction was dropped for lack of room.
     mutating func record(_ eviction: Eviction) -> Bool {

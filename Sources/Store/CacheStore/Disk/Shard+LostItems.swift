@@ -10,10 +10,10 @@ public struct LostItem: Sendable {
 
 // A lost item still exists: it is in inventories, expires, and is deleted or overwritten like any item on disk.
 extension Shard {
-    /// Whether the cluster can repair lost items. Otherwise, or without `recordsEvictions`, they are evicted at once.
+    /// Whether other nodes may have lost items, and would supply them. Otherwise they are evicted at once.
     public var repairsLostItems: Bool {
-        get { cleaner.evictionLog.hasRepairs }
-        set { cleaner.evictionLog.hasRepairs = newValue }
+        get { cleaner.evictionLog.keepsLostItems }
+        set { cleaner.evictionLog.keepsLostItems = newValue }
     }
 
     public func lostItem(hash: UInt64, now: Now) -> LostItem? {

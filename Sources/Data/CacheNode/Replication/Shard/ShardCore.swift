@@ -105,7 +105,7 @@ struct ShardCore: ~Copyable {
 
     mutating func adopt(_ version: ClusterVersion) {
         capabilities = ShardCapabilities(version, configuration.rules)
-        store.repairsLostItems = capabilities.repairsLostItems
+        store.repairsLostItems = repairsLostItems
         store.disk?.setEnabled(capabilities.usesDisk)
         store.recordsEvictions = sharesEvictions
         schedule.markAllDue()
@@ -126,7 +126,11 @@ struct ShardCore: ~Copyable {
     /// A restarted node gets its slices back before its first ring, so until then its peers stand for replicas.
     mutating func followPeers() {
         if !placement.hasRing { store.recordsEvictions = sharesEvictions }
+        store.repairsLostItems = repairsLostItems
     }
+
+    /// Even without replicas, a slice has two copies while it moves.
+    private var repairsLostItems: Bool { capabilities.repairsLostItems && !peers.members.isEmpty }
 
     private var sharesEvictions: Bool {
         guard capabilities.hasSharedEvictions, configuration.rules.sharesEvictions else { return false }
