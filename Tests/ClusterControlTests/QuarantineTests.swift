@@ -79,6 +79,24 @@ import Testing
         #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
     }
 
+    @Test func `the last disk to recover from a shared fault does not count as failing`() {
+        var (board, failing) = (HealthBoard(), SicknessReport())
+        failing.disk.isFailing = true
+        for node in nodes { board.note(failing, from: node, now: time(0)) }
+        for node in nodes[1...] { board.note(SicknessReport(), from: node, now: time(100)) }
+        #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
+        _ = board.report(of: nodes[0], findings: [], disk: failing.disk, now: time(6000))
+        #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
+    }
+
+    @Test func `a node reports at once that its disk has recovered`() {
+        var (board, failing) = (HealthBoard(), DiskEvidence())
+        failing.isFailing = true
+        _ = board.report(of: nodes[0], findings: [], disk: failing, now: time(0))
+        #expect(board.report(of: nodes[0], findings: [], disk: DiskEvidence(), now: time(100)) == SicknessReport())
+        #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
+    }
+
     @Test func `the probation doubles with each relapse`() {
         var (judge, now) = (QuarantineJudge(), UInt64(0))
         var seconds: [UInt64] = []

@@ -14,11 +14,15 @@ struct HealthBoard: Sendable {
     /// For how long a late answer makes its member a suspect, and how many are remembered.
     private static let suspicionMilliseconds: UInt64 = 2000
     private static let lateAnswersMax = 32
+    /// Reports of a fault that the disks share end up to so long after each other.
+    private static let diskFailureMilliseconds: UInt64 = 6000
 
     private var entries: [Entry] = []
     private var lateAnswers: [(node: NodeID, at: Instant)] = []
+    /// When each member last reported a failing disk, if that was recently.
+    private var diskFailures: [NodeID: Instant] = [:]
 
-    var isEmpty: Bool { entries.isEmpty && lateAnswers.isEmpty }
+    var isEmpty: Bool { entries.isEmpty && lateAnswers.isEmpty && diskFailures.isEmpty }
 
     /// A member was silent while it owed this node a response or an acknowledgement.
     mutating func noteLate(_ node: NodeID, now: Instant) {
@@ -28,6 +32,7 @@ struct HealthBoard: Sendable {
 
     mutating func note(_ report: SicknessReport, from sender: NodeID, now: Instant) {
         entries.removeAll { $0.sender == sender }
+        if report.disk.isFailing { diskFailures[sender] = now }
         if report != SicknessReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
     }
 
@@ -40,6 +45,7 @@ struct HealthBoard: Sendable {
     ) -> SicknessReport? {
         entries.removeAll { now.milliseconds(since: $0.at) >= Self.validMilliseconds }
         lateAnswers.removeAll { now.milliseconds(since: $0.at) >= Self.suspicionMilliseconds }
+        diskFailures = diskFailures.filter { now.milliseconds(since: $0.value) < Self.diskFailureMilliseconds }
         var report = SicknessReport()
         report.suspect = Self.ranked(lateAnswers.map(\.node)).first
         report.findings = findings
@@ -48,6 +54,7 @@ struct HealthBoard: Sendable {
         let isNews =
             findings.map(\.node) != (last?.report.findings ?? []).map(\.node)
             || (report.suspect != nil && last?.report.suspect == nil)
+            || disk.isFailing != (last?.report.disk.isFailing ?? false)
         let isDue = last.map { now.milliseconds(since: $0.at) >= Self.repeatMilliseconds } ?? true
         guard isNews || (isDue && report != SicknessReport()) else { return nil }
         note(report, from: own, now: now)
@@ -94,7 +101,11 @@ struct HealthBoard: Sendable {
         guard let disk = entries.first(where: { $0.sender == node })?.report.disk, disk != DiskEvidence() else {
             return nil
         }
-        var others = entries.filter { $0.sender != node }.map(\.report.disk)
+        // Otherwise the last disk to recover from a shared fault would look like the only one that fails.
+        let failed = disk.isFailing ? diskFailures.count { $0.key != node } : 0
+        var others = entries.filter { $0.sender != node && (failed == 0 || diskFailures[$0.sender] == nil) }
+            .map(\.report.disk)
+        others += repeatElement(disk, count: failed)
         // Members with idle disks send nothing.
         while others.count < voters.count - 1 { others.append(DiskEvidence()) }
         return disk.verdict(among: others).map { SickEvidence($0 == .failing ? .failingDisk : .slowDisk) }

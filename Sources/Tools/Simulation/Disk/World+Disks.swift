@@ -92,7 +92,8 @@ extension World {
         func has(_ faults: [DiskFault], _ node: SimulatedNode, at time: UInt64) -> Bool {
             faults.contains { node.disk?.has($0, at: time) == true }
         }
-        let (node, start) = (nodes[index], time - min(time, 3_000_000_000))
+        // The evidence covers up to 3.5 s, and a failed write counts until it is repeated a second later.
+        let (node, start) = (nodes[index], time - min(time, 4_500_000_000))
         switch cause {
         case .failingDisk:
             // Errors show at each disk's next request, so one of several can look like the only one. Damaged records
