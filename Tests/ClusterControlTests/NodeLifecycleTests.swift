@@ -129,6 +129,24 @@ import Testing
         #expect(lifecycle.checkpointed(now: .at(3)) == .restart)
     }
 
+    @Test func `a restart keeps its last copies after it has handed off the other slices`() {
+        var lifecycle = ready()
+        lifecycle.keepLastCopies()
+        #expect(lifecycle.restart(now: .at(0), keepsSlices: false) == .handOff)
+        #expect(lifecycle.awaitsStoppingReplicas(now: .at(999)) && !lifecycle.awaitsStoppingReplicas(now: .at(1000)))
+        #expect(lifecycle.advance(to: .at(100), .init(hasOnlyLastCopies: true)) == .handOffLead)
+        #expect(lifecycle.advance(to: .at(101), .init(isHandoffDone: true)) == .pauseClients(closesStuck: false))
+        #expect(lifecycle.clientsPaused() == .checkpoint)
+    }
+
+    @Test func `a restart that becomes a stop hands off its last copies too`() {
+        var lifecycle = ready()
+        lifecycle.keepLastCopies()
+        _ = lifecycle.restart(now: .at(0), keepsSlices: false)
+        _ = lifecycle.stop(now: .at(1))
+        #expect(lifecycle.isDeparting && !lifecycle.keepsLastCopies)
+    }
+
     @Test func `a busy client delays a restart, but pauses the others only briefly`() {
         var lifecycle = ready()
         _ = lifecycle.restart(now: .at(0), keepsSlices: true)

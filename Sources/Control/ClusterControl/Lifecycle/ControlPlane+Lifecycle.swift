@@ -90,11 +90,15 @@ extension ControlPlane {
             primaryCount = log.table.primaryCount(by: peers.own.nodeGeneration)
             progress.isHandoffDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
             progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
+            if lifecycle.keepsLastCopies, !progress.isHandoffDone, !log.hasVoteToPassOn {
+                let awaitsStopping = lifecycle.awaitsStoppingReplicas(now: call.now.instant)
+                progress.hasOnlyLastCopies = copies.servesOnlyLastCopies(awaitsStopping: awaitsStopping)
+            }
         } else if lifecycle.isHandingOff {
             progress.isHandoffDone = !progress.leadsOthers && !log.isWriting
         }
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
-        if primaryCount > 0 { call.effects.append(.log(.leftBehind(slices: primaryCount))) }
+        if primaryCount > 0, lifecycle.isDeparting { call.effects.append(.log(.leftBehind(slices: primaryCount))) }
         carryOut(action, &call)
     }
 
@@ -175,24 +179,16 @@ extension ControlPlane {
             let areVotersEnough =
                 waited >= 5000 && log.appliedVoters.current.count >= 3 && (log.areVotersWell || clusterVersion < .fifth)
             guard log.hasItsVoters || areVotersEnough, ring.isCurrent || !recovery.hasFormed else { return }
-            let hasAll = allSlices { plane, slice in
+            let hasAll = allSlices { [copies] plane, slice in
                 if !plane.recovery.hasFormed, plane.publisher.primaries[slice] != Self.own { return true }
-                return plane.hasReplicas(slice)
+                return copies.hasReplicas(slice, primary: plane.publisher.primaries[slice])
             }
             guard hasAll else { return }
         }
         lifecycle.noteReplicasInSync()
     }
 
-    /// Whether all owners of a slice are in sync, except absent ones.
-    private func hasReplicas(_ slice: Int) -> Bool {
-        let inSync = log.table[slice].inSync
-        return ring.owners(of: slice).allSatisfy { owner in
-            owner == publisher.primaries[slice]
-                || log.table.slot(of: peers[owner].nodeGeneration).map(inSync.contains) == true
-                || !peers.isOwnerExpected(owner)
-        }
-    }
+    var copies: SliceCopies { SliceCopies(log.table, ring, peers) }
 
     /// Whether every slice has a primary that this node reaches. Nodes that have just formed a cluster wait until they are ready.
     private var canForward: Bool {

@@ -52,6 +52,7 @@ extension ControlPlane {
     package mutating func restart(keepsStore: Bool, _ call: inout ControlCall) {
         // Slices without replicas would be copied to other nodes and back.
         let hasSoleSlices = !membership.ownRecord.isWitness && (replicas == 0 || !peers.isAnyoneLeft)
+        if keepsStore, !copies.othersHaveRoom { lifecycle.keepLastCopies() }
         carryOut(lifecycle.restart(now: call.now.instant, keepsSlices: keepsStore && hasSoleSlices), &call)
     }
 

@@ -73,6 +73,8 @@ package struct NodeLifecycle: Sendable {
         var isHandoffDone = false
         /// Other nodes serve all slices.
         var canOnlyForward = false
+        /// No replica can take over the slices that are left.
+        var hasOnlyLastCopies = false
         var hasGenerationEnded = false
         /// A restart would wait for the disk while its clients are paused.
         var isLogWriting = false
@@ -101,10 +103,13 @@ package struct NodeLifecycle: Sendable {
     /// The time since which the node has waited only for replicas.
     private(set) var replicasAwaitedSince: Instant?
     /// Whether the process is about to be replaced by a hot restart.
-    private(set) var isRestarting = false
+    package private(set) var isRestarting = false
     /// Whether a hot restart started this process.
     private(set) var isSuccessor = false
     private var keepsSlices = false
+    /// Whether a hot restart hands off only to a slice's own replicas. The node stays in its ring, and so copies no slice to
+    /// another member.
+    private(set) var keepsLastCopies = false
     private var savesStore = false
     private var hasStoppedServing = false
     private(set) var hasCheckpoint = false
@@ -167,6 +172,11 @@ package struct NodeLifecycle: Sendable {
     /// Whether the node hands off its slices and its vote.
     var isDeparting: Bool { isStopping && !keepsSlices }
 
+    /// Whether a handoff still waits for replicas that are stopping too. Two nodes that restart would wait for each other.
+    func awaitsStoppingReplicas(now: Instant) -> Bool {
+        now.advanced(byMilliseconds: handoffMilliseconds) < deadline.advanced(byMilliseconds: Self.logMilliseconds)
+    }
+
     /// Whether the node may hold a lease.
     var mayServe: Bool { !hasStoppedServing && !isFinished }
 
@@ -220,7 +230,7 @@ package struct NodeLifecycle: Sendable {
     /// Begins an orderly stop, unless one has begun. A hot restart that is under way becomes a stop.
     mutating func stop(now: Instant, delayMilliseconds: UInt64 = 0, savesStore: Bool = false) -> Action? {
         self.savesStore = savesStore
-        isRestarting = false
+        (isRestarting, keepsLastCopies) = (false, false)
         if case .pausingClients = state {
             state = .forwarding(until: now)
             return .resumeClients
@@ -244,14 +254,20 @@ package struct NodeLifecycle: Sendable {
         return conclude()
     }
 
+    /// Makes the hot restart that begins next leave the slices without a replica to the successor.
+    mutating func keepLastCopies() { keepsLastCopies = true }
+
     /// Begins a hot restart. The node must not be stopping.
     ///
     /// - Parameter keepsSlices: the successor resumes the slices, so they are not handed off.
     mutating func restart(now: Instant, keepsSlices: Bool) -> Action {
         precondition(!isStopping && !isAnnouncing, "a restart in the state \(state)")
         isRestarting = true
-        self.keepsSlices = keepsSlices
-        guard keepsSlices else { return handOff(now: now) }
+        return keepsSlices ? keepSlices(now: now) : handOff(now: now)
+    }
+
+    private mutating func keepSlices(now: Instant) -> Action {
+        keepsSlices = true
         state = .handingOff(until: now.advanced(byMilliseconds: Self.logMilliseconds))
         return .handOffLead
     }
@@ -292,6 +308,7 @@ package struct NodeLifecycle: Sendable {
         if isLeadRetryDue(now: now, progress) { return .handOffLead }
         switch state {
         case .announcing(let until) where until <= now: return handOff(now: now)
+        case .handingOff where progress.hasOnlyLastCopies: return keepSlices(now: now)
         case .handingOff(let until) where progress.isHandoffDone || until <= now:
             guard progress.canOnlyForward, acceptsClients || isRestarting else { return endService(now: now) }
             hasStoppedServing = true

@@ -151,7 +151,7 @@ extension ControlPlane {
             records.removeAll { $0.id == sick }
         }
         let own = membership.ownRecord.id
-        if membership.isJoined, !lifecycle.isDeparting { return records }
+        if membership.isJoined, !lifecycle.isDeparting || lifecycle.keepsLastCopies { return records }
         return records.filter { $0.id != own }
     }
 

@@ -78,7 +78,7 @@ extension World {
             cluster: node.endpoint,
             admin: Endpoint(node.endpoint.address, port: 11_411),
             protocolVersion: Frame.version,
-            memoryBytes: 16 * 1024 * 1024,
+            memoryBytes: UInt64(options.load.memoryBytes),
             sawThree: node.directory.sawThree
         )
         var control = ControlPlane(
@@ -367,7 +367,14 @@ extension World {
             return process.backlog.append(.application { [unowned self] in self.order(order, index) })
         }
         let thread = process.threads[0]
-        if case .refused(let refusal) = tell(process, { $0.carryOut(order, &$1) }) {
+        var outcome = tell(process) { $0.carryOut(order, &$1) }
+        // The operator accepts evictions, so that full caches are drained too.
+        switch outcome {
+        case .refused(.tooLittleMemory), .refused(.tooLittleSpace):
+            outcome = tell(process) { $0.carryOut(.drainByForce, &$1) }
+        default: break
+        }
+        if case .refused(let refusal) = outcome {
             log("\(nodes[index].name) is told: \(order), and refuses: \(refusal)")
             monitor.refusals.append(refusal.description)
         } else {

@@ -72,6 +72,7 @@ extension World {
 
     func noteStop(of index: Int, keepsItems: Bool) {
         faults.noteChange(of: .node(index))
+        if let process = nodes[index].process { watch.noteDeparture(of: process) }
         if !monitor.impaired.contains(index) { monitor.stopped.insert(index) }
         monitor.impaired.insert(index)
         monitor.doubted.remove(index)

@@ -22,6 +22,7 @@ final class ClusterWatch {
     private var items = ItemsCheck()
     private var truth = TruthCheck()
     private var settledAt: UInt64 = 0
+    private var departing: [Process] = []
     private(set) var outages = OutageRecord()
 
     init(_ world: World) { self.world = world }
@@ -35,8 +36,6 @@ final class ClusterWatch {
         case .reset(let machine, _): noteFailure(of: machine)
         case .drain, .drainSick, .forget, .wipe, .restore, .replaceMachine, .swapAddresses, .setReplicas:
             items.noteShrinking()
-        // A slice without a replica moves to another node.
-        case .stop where service.shownLosses == 0: items.noteShrinking()
         default: break
         }
     }
@@ -48,11 +47,18 @@ final class ClusterWatch {
         }
     }
 
+    /// A process has been told to stop, or to restart.
+    func noteDeparture(of process: Process) {
+        departing.removeAll { !$0.isAlive }
+        departing.append(process)
+    }
+
     func noteRequests(bytes: Int) { items.noteRequests(bytes: bytes) }
 
     /// - Parameter lostVersion: the item's version, if its record on the disk was unreadable.
     func noteEviction(of hash: UInt64, lostVersion: UInt64?, at process: Process) {
         items.noteEviction(of: hash)
+        if !items.hasShrunk, departing.contains(where: stopsWithLastCopy) { items.noteShrinking() }
         guard let lostVersion, process.disk?.disk.hasHadFault == true, process.control.clusterVersion >= .fourth,
             let other = world.runningMembers.first(where: {
                 $0 !== process && keepsThroughRestart(hash, lostVersion, $0)
@@ -205,6 +211,20 @@ final class ClusterWatch {
                 stored: itemSizes
             )
         )
+    }
+
+    /// Whether the process has to copy a slice to another node, because no healthy replica of it stays.
+    private func stopsWithLastCopy(_ process: Process) -> Bool {
+        guard process.isAlive, !process.control.lifecycle.isRestarting else { return false }
+        let present = presentFaults()
+        let staying = world.runningMembers.filter { other in
+            [nil, .badDisk].contains(present[other.node.index].fault) && !departing.contains { $0 === other }
+        }
+        let own = process.control.topology.ownNodeGeneration
+        let others = staying.map { $0.control.topology.ownNodeGeneration }
+        return (0..<Slice.count).contains { slice in
+            process.control.isInSync(own, in: slice) && !others.contains { process.control.isInSync($0, in: slice) }
+        }
     }
 
     private func itemSizes() -> [UInt64: Int] {

@@ -14,13 +14,14 @@ struct ItemsCheck {
     /// The previous period counts too, because a replica may get a write seconds later.
     private var requestBytes = (previous: 0, present: 0)
     /// Whether the cluster has had less room for a good reason since it last settled.
-    private var hasShrunk = false
+    private(set) var hasShrunk = false
 
     mutating func noteRequests(bytes: Int) { requestBytes.present += bytes }
 
     mutating func noteEviction(of hash: UInt64) { evictedBytes += sizes.removeValue(forKey: hash) ?? 0 }
 
-    /// A member has been down for the re-replication delay or has left for good, or an operator wants more replicas.
+    /// A member has been down for the re-replication delay or has left for good, one stops with the last copy of a slice,
+    /// or an operator wants more replicas.
     mutating func noteShrinking() { hasShrunk = true }
 
     mutating func noteSettled() {

@@ -50,8 +50,6 @@ struct ServiceCheck {
 
     var expectsService: Bool { promise != .nothing }
 
-    var shownLosses: Int { shown.losses }
-
     mutating func note(_ tolerance: Tolerance) {
         shown = tolerance
         if !tolerance.hasAbsentMembers { complete = tolerance }
