@@ -275,6 +275,24 @@ class AdoptionTest(ChangedFiles):
         self.until("the bridge's warning", lambda: "one tenant only" in bridges.run([bridge], "status"))
         self.until("the gateway's metric", lambda: gateway.metrics()["henge_unusable_files"] == 1)
         self.assertTrue(self.admits(bridge.client, "cay"))
+        command = [support.henge, "doctor", "-n", f"unix:{gateway.socket}"]
+        self.assertIn("tokens is empty", subprocess.run(command, capture_output=True, text=True).stdout)
+
+    @support.long
+    def test_a_first_users_file_closes_a_gateway_except_at_the_listeners_of_tenants(self) -> None:
+        main, shop = ((nodes.HOST, port) for port in ports.free(2))
+        settings = self.directory / "gateway.toml"
+        settings.write_text("")
+        flags = ["--config", str(settings), "--listen", text_of(main), "--listen", f"shop={text_of(shop)}"]
+        gateway = self.enterContext(Gateway(self.cluster(1, seeds=False), arguments=flags))
+        anonymous, tenant = self.talk(main), self.talk(shop)
+        self.assertEqual((anonymous.set("a", "1"), tenant.set("a", "2")), ("STORED", "STORED"))
+        self.file.write_bytes(self.users("ann"))
+        settings.write_text(f'client.users-file = "{self.file}"\n')
+        gateway.run("reload")
+        self.assertTrue(is_closed(anonymous.socket, 20))
+        self.assertNotEqual(self.talk(main).set("a", "3"), "STORED")
+        self.assertEqual((self.talk(main, ("ann", PASSWORD)).get("a"), tenant.get("a")), ("1", "2"))
 
 
 class PendingTest(ChangedFiles):
