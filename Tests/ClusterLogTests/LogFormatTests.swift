@@ -92,9 +92,9 @@ import Testing
         let nodes = [nodeGenerations[0].node]
         let (first, second) = (ClusterLog.founding(nodes), ClusterLog.founding(nodes, start: (.second, settings, 5)))
         #expect(first.snapshot.state.first == 2 && second.snapshot.state.first == 3)
-        #expect(ClusterLog.checkFormat(of: first) == .readable && ClusterLog.checkFormat(of: second) == .readable)
-        #expect(ClusterLog.checkFormat(of: StoredLog(.founding(voters: nodes, state: [3, 0]))) == .damaged)
+        #expect(StoredFormat.check(first) == .readable && StoredFormat.check(second) == .readable)
+        #expect(StoredFormat.check(StoredLog(.founding(voters: nodes, state: [3, 0]))) == .damaged)
         let newer = StoredLog(.founding(voters: nodes, state: [4]))
-        #expect(ClusterLog.checkFormat(of: newer) == .newer(found: 4, supported: 3))
+        #expect(StoredFormat.check(newer) == .newer(found: 4, supported: 3))
     }
 }

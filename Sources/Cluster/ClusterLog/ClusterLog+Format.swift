@@ -9,12 +9,10 @@ package enum StoredFormat: Hashable, Sendable {
     case readable
     case damaged
     case newer(found: Int, supported: Int)
-}
 
-extension ClusterLog {
     /// - Parameter wasRead: this program has just checked the same log in a preflight, so only the layout is looked at.
-    package static func checkFormat(
-        of stored: StoredLog,
+    package static func check(
+        _ stored: StoredLog,
         sliceCount: Int = Slice.count,
         wasRead: Bool = false
     ) -> StoredFormat {
@@ -24,9 +22,11 @@ extension ClusterLog {
         if wasRead { return .readable }
         var configuration = ClusterLogConfiguration()
         configuration.sliceCount = sliceCount
-        return (try? table(of: stored.snapshot, configuration)) == nil ? .damaged : .readable
+        return (try? ClusterLog.table(of: stored.snapshot, configuration)) == nil ? .damaged : .readable
     }
+}
 
+extension ClusterLog {
     /// The newest profile in the log, committed or not; nil at cluster version 1.
     ///
     /// A restarted node has applied only its snapshot, and must not fall back to what that says.

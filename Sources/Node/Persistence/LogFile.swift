@@ -55,7 +55,7 @@ final class LogFile: Sendable {
                 supported: supported
             )
         case .success(let journal):
-            switch ClusterLog.checkFormat(of: journal.stored, wasRead: wasRead) {
+            switch StoredFormat.check(journal.stored, wasRead: wasRead) {
             case .readable: return .readable(journal)
             case .damaged: return .damaged
             case .newer(let found, let newest):

@@ -8,6 +8,9 @@ package import SliceTable
 extension ShardPlane {
     package var storeStatistics: StoreStatistics { core.store.statistics }
 
+    /// Whether any item belongs to a tenant.
+    var hasTenantItems: Bool { !core.store.tenantShares.isEmpty }
+
     /// The longest that a reply has waited for replicas.
     package var longestPauseNanoseconds: UInt64 { primary.replies.longestWaitNanoseconds }
 

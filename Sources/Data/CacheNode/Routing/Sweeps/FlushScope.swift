@@ -33,7 +33,7 @@ enum FlushScope: Hashable {
     func tenant(in shard: borrowing ShardPlane) -> UInt32? {
         switch self {
         case .all: nil
-        case .allButTenants: shard.store.tenantShares.isEmpty ? nil : 0
+        case .allButTenants: shard.hasTenantItems ? 0 : nil
         case .tenant(let number): number
         }
     }
