@@ -25,7 +25,7 @@ import tomllib
 import support
 from harness import nodes, ports
 from support import ClusterTest
-from test_users import Talk
+from test_users import Talk, is_closed
 
 NODE_FILES = {"node.toml", "cluster.key", "users", "tokens", "gateways", "node.pem", "ca.pem"}
 DESCRIPTION = {"bundle.json", "SHA256SUMS"}
@@ -392,8 +392,10 @@ class InstallTest(Directories):
             (self.source / "bad").write_bytes(content)
             with self.subTest(index), self.unchanged(self.top):
                 self.assertRegex(self.install("bad", "--yes", code=2), r"\Ahenge: cannot use [^\n\x1b]+\n\Z")
-        (self.source / "repacked").write_bytes(packed(files))
-        self.install("repacked")
+        # Another program's archive is as good, also from a pipe.
+        command = [support.henge, "setup", "/dev/stdin", "-d", self.host, "--no-start"]
+        subprocess.run(command, input=packed(files), capture_output=True, timeout=60, check=True)
+        self.assertEqual((self.host / "users").read_bytes(), files["users"])
 
 
 class RunningTest(Directories):
@@ -461,7 +463,21 @@ class RunningTest(Directories):
         for directory in ("n1", "n2"):
             self.set_up("node", directory)
         nodes.poll("the revocation", time.monotonic() + 30, lambda: shop.get("key") is None)
-        self.assertNotEqual(renewed.log_in("shop", applications(said)["shop"]["password"]), "STORED")
+        self.assertTrue(is_closed(direct.socket, 30))
+
+    @support.long
+    def test_a_node_that_cannot_join_takes_corrected_settings_and_a_corrected_key(self) -> None:
+        self.init("127.0.0.2", "--port", str(self.port))
+        self.set_up("node", "n1", "--node", "127.0.0.1", "--detach")
+        key, settings = self.source / "cluster.key", self.source / "node.toml"
+        for file, text in (
+            (settings, "workers = 1\nweight = 2\n" + settings.read_text()),
+            (key, self.henge("keyring", "generate")),
+        ):
+            file.write_text(text)
+            self.henge("init")
+            self.assertIn("started process", self.set_up("node", "n1", "--detach"))
+        self.assertIn("the node serves", self.set_up("node", "n2", "--node", "127.0.0.2"))
 
     def test_a_process_that_stops_is_reported_with_its_reason(self) -> None:
         self.init("--port", str(self.port))

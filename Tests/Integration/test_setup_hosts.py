@@ -15,6 +15,7 @@ import tempfile
 import time
 
 import support
+import test_units
 from documents import TOP, blocks
 from harness import nodes
 from machines import BOOT, NETWORK, Machine, Wire
@@ -180,3 +181,24 @@ class HostsTest(ClusterTest):
         said = self.shell(machine, f"chown 65534 .; {user} sh -eu /srv/commands")
         self.assertIn("the gateway of shop serves at 127.0.0.1:11221", said)
         self.assertIn("use sudo", self.shell(machine, f"{user} henge setup henge-cluster/shop.bundle", code=4))
+
+
+class FailureTest(test_units.Units):
+    @support.long
+    def test_a_unit_that_fails_or_cannot_join_is_explained_and_corrected(self) -> None:
+        (self.root / "etc/henge/henge.toml").unlink(missing_ok=True)
+        self.inside("henge", "init", "127.0.0.1", "127.0.0.2", "--app", "shop", "-d", "/srv/c")
+        self.assertIn("install this release's henge package", self.inside("henge", "setup", "/srv/c/shop.bundle"))
+        settings = self.root / "srv/c/node.toml"
+        good = settings.read_text()
+        for text, words in (
+            (
+                good.replace("[client]", '[client]\ntls-client-ca = "/srv/missing.pem"'),
+                r"did not start: .*missing\.pem",
+            ),
+            (good, "started henge.service"),
+            ("weight = 2\n" + good, r"stopping the node.*\nstarted henge.service"),
+        ):
+            settings.write_text(text)
+            self.inside("henge", "init", "-d", "/srv/c")
+            self.assertRegex(self.inside("henge", "setup", "/srv/c/node.bundle", "--node=127.0.0.1", "--detach"), words)

@@ -23,10 +23,10 @@ enum Files {
         return lstat(path, &status) == 0
     }
 
-    /// The content of a regular file; nil if there is none.
-    static func bytes(_ path: String) throws -> [UInt8]? {
+    /// The content of a file; nil if there is none.
+    static func bytes(_ path: String, mayBePipe: Bool = false) throws -> [UInt8]? {
         var status = stat()
-        guard stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
+        guard mayBePipe || stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
             throw CommandError(.usage, "\(path) is not a regular file")
         }
         let bytes = try reporting(.usage) { try WholeFile.read(path, bytesMax: bytesMax) }

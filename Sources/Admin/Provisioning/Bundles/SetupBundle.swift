@@ -74,7 +74,7 @@ struct SetupBundle {
     }
 
     init(reading path: String) throws {
-        guard let archive = try Files.bytes(path) else {
+        guard let archive = try Files.bytes(path, mayBePipe: true) else {
             throw CommandError(.usage, "cannot read \(path): no such file")
         }
         do {
@@ -92,7 +92,7 @@ struct SetupBundle {
         guard let described = members[Self.manifestName], let sums = members[Self.sumsName] else {
             throw fault("it is not a bundle of 'henge init'")
         }
-        let lines = String(decoding: sums, as: UTF8.self).split(separator: "\n").map(String.init)
+        let lines = Set(String(decoding: sums, as: UTF8.self).split(separator: "\n").map(String.init))
         let actual = members.filter { $0.key != Self.sumsName }.sorted { $0.key < $1.key }
         for (name, content) in actual where !lines.contains(Self.sumLine(name, content)) {
             throw fault("'\(name)' does not match \(Self.sumsName)")

@@ -45,7 +45,10 @@ struct Activation {
 
     /// Reloads the process, and restarts it if a setting needs that. An earlier run may have been interrupted before this
     /// step, so it does not depend on what this run has changed.
-    func reload() async throws {
+    ///
+    /// - Parameter hasNewKey: whether the cluster key has changed. A node reads it only at its start, and only until it has
+    ///   joined.
+    func reload(hasNewKey: Bool) async throws {
         try await wait { isListening ? nil : "it is starting" }
         let reply = try await send("POST", "/v1/reload", body: Array("{}".utf8))
         guard let report = try? JSONDecoder().decode(ReloadReport.self, from: Data(reply.body)) else {
@@ -56,6 +59,11 @@ struct Activation {
             )
         }
         say("reloaded \(instance.title)")
+        if hasNewKey || !report.restart.isEmpty, let status = await status(), status.clusterId == nil,
+            try supervisor.isRunning()
+        {
+            return try await stopAndStart()
+        }
         guard !report.restart.isEmpty else { return }
         say("restarting \(instance.title) in place, for \(report.restart.joined(separator: ", "))")
         var quiet = context
@@ -73,21 +81,36 @@ struct Activation {
         }
     }
 
+    /// A node without a cluster refuses a hot restart, and has neither items nor clients to lose.
+    private func stopAndStart() async throws {
+        say("stopping the node, which has no cluster yet, to apply its new settings")
+        try supervisor.stop()
+        while try isRunning() {
+            guard .now < deadline else { throw CommandError(.timedOut, "timed out; the node has not stopped yet") }
+            try await Task.sleep(for: .milliseconds(Self.pollMilliseconds))
+        }
+        _ = try Files.locking(instance.directory, start)
+    }
+
     func waitUntilServing() async throws {
         try await wait { instance.application == nil ? await obstacleOfNode() : await obstacleOfGateway() }
         say("\(instance.title) serves at \(settings.clientText)")
     }
 
+    /// Nil if the process does not respond, or is a gateway.
+    private func status() async -> ClusterStatus? {
+        guard let reply = try? await send("GET", "/v1/status") else { return nil }
+        return try? JSONDecoder().decode(ClusterStatus.self, from: Data(reply.body))
+    }
+
     private func obstacleOfNode() async -> String? {
-        guard let reply = try? await send("GET", "/v1/status"),
-            let status = try? JSONDecoder().decode(ClusterStatus.self, from: Data(reply.body))
-        else { return "it does not respond" }
+        guard let status = await status() else { return "it does not respond" }
         if status.ready { return nil }
-        if status.clusterId != nil { return await readinessProblem() ?? "it is joining the cluster" }
+        let problem = await readinessProblem() ?? "it is joining the cluster"
+        guard status.clusterId == nil else { return problem }
         return """
-            it has no cluster yet; run this command on the other nodes too (a majority of \
-            \(settings.seeds.map(\.host).joined(separator: ", ")) must run), open port \(settings.clusterListen.port) \
-            between them for TCP and UDP, and check that no rotation has outdated the bundle's cluster key
+            \(problem); run this command on the other nodes too, open port \(settings.clusterListen.port) between them \
+            for TCP and UDP, and check that no rotation has outdated the bundle's cluster key
             """
     }
 

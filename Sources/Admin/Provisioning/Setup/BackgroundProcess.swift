@@ -27,13 +27,19 @@ struct BackgroundProcess: Supervisor {
 
     var name: String { "'henge \(arguments.joined(separator: " "))'" }
 
-    func isRunning() throws -> Bool {
+    func isRunning() throws -> Bool { try runningProcess() != nil }
+
+    func stop() throws {
+        if let process = try runningProcess() { kill(process, SIGTERM) }
+    }
+
+    private func runningProcess() throws -> pid_t? {
         let text = String(decoding: try Files.bytes(pidPath) ?? [], as: UTF8.self)
-        guard let process = pid_t(text.filter { !$0.isWhitespace }), process > 0 else { return false }
-        if waitpid(process, nil, WNOHANG) == 0 { return true }
+        guard let process = pid_t(text.filter { !$0.isWhitespace }), process > 0 else { return nil }
+        if waitpid(process, nil, WNOHANG) == 0 { return process }
         // Another program may have the id by now.
         let words = ((try? WholeFile.read("/proc/\(process)/cmdline")) ?? []).split(separator: 0)
-        return words.dropFirst().map { String(decoding: $0, as: UTF8.self) } == arguments
+        return words.dropFirst().map { String(decoding: $0, as: UTF8.self) } == arguments ? process : nil
     }
 
     func start() throws -> String? {

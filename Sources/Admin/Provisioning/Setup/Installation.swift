@@ -97,6 +97,10 @@ struct Installation {
         return record.revision < previous.revision ? .ask("is from a newer bundle than this one") : .update
     }
 
+    func changes(_ file: SetupBundle.File) -> Bool {
+        steps.contains { $0.file == file && $0.action != .keep && $0.present != $0.content }
+    }
+
     /// Answers the open questions.
     mutating func decide(_ replaces: (_ path: String, _ reason: String) throws -> Bool) rethrows {
         for (index, step) in steps.enumerated() {

@@ -58,7 +58,7 @@ struct SetupCommand: ContextCommand {
             _ = try plan(bundle, instance, seconds: seconds, context)
             try Files.makeDirectory(instance.directory, mode: instance.isPackaged ? 0o755 : 0o700)
         }
-        let started: (activation: Activation, wasRunning: Bool)? = try Files.locking(instance.directory) {
+        let started: (Activation, wasRunning: Bool, hasNewKey: Bool)? = try Files.locking(instance.directory) {
             var (installation, activation) = try plan(bundle, instance, seconds: seconds, context)
             func say(_ line: String?) { if let line { context.output(PlainText.safe(line) + "\n") } }
             if installation.steps.allSatisfy({ $0.action == .none }) {
@@ -70,10 +70,10 @@ struct SetupCommand: ContextCommand {
                 return nil
             }
             try installation.carryOut { say(line(for: $0)) }
-            return try activation.map { ($0, try $0.start()) }
+            return try activation.map { ($0, try $0.start(), installation.changes(.clusterKey)) }
         }
-        guard let (activation, wasRunning) = started else { return .done }
-        if wasRunning { try await activation.reload() }
+        guard let (activation, wasRunning, hasNewKey) = started else { return .done }
+        if wasRunning { try await activation.reload(hasNewKey: hasNewKey) }
         if !detach { try await activation.waitUntilServing() }
         return .done
     }

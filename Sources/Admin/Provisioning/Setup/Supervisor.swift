@@ -6,6 +6,8 @@ protocol Supervisor {
     func isRunning() throws -> Bool
     /// Starts the process unless it runs. Returns a line for the operator if it did.
     func start() throws -> String?
+    /// Asks the process to stop. It may still run afterwards.
+    func stop() throws
     /// The last line of its log, and where to read the others.
     func lastWords() -> String
 }

@@ -36,6 +36,11 @@ struct SystemdUnit: Supervisor {
         return wasRunning ? nil : "started \(name), which also starts at boot"
     }
 
+    func stop() throws {
+        let stopped = try run("systemctl", "stop", name)
+        guard stopped.isDone else { throw CommandError(.failed, "cannot stop \(name): \(stopped.output)") }
+    }
+
     func lastWords() -> String {
         let line = try? run("journalctl", "--quiet", "--output=cat", "--lines=1", "--unit", name, "--identifier=henge")
         let result = (try? property("Result")) ?? "unknown"
