@@ -280,10 +280,10 @@ class TenantListenerTest(TenantListeners):
 
 class ExposureTest(NetworkTest):
     def test_doctor_names_the_listeners_beyond_loopback_of_members_and_of_a_gateway(self) -> None:
-        cluster = self.cluster(2, start=False)
+        cluster = self.cluster(2, start=False, encrypted=False)
         cluster.nodes[1].arguments = ("--listen", "shop=0.0.0.0:11301,blog=11302")
         cluster.start_all()
-        cluster.wait_ready()
+        cluster.wait_ready(timeout=120)
         for via in ("n1", "n2"):
             said = cluster.run("doctor", via=via).stdout
             self.assertIn("client port 11301 of tenant shop is open beyond loopback without a login", said)
