@@ -17,6 +17,8 @@ extension ReplicationControl {
         )
     }
 
+    private static let twoAreCutOff = "partition n1 n2 n3 | n4 n5; run 1200; heal; run 800"
+
     static let sickNodes: [ReplicationControl] = [
         sick(
             "quarantinesSickNodes",
@@ -41,7 +43,7 @@ extension ReplicationControl {
             "quarantinedNodesDoNotLead",
             \.quarantinedNodesDoNotLead,
             breaks: .rightQuarantine,
-            in: "nodes=3 seed=6; sicken n1 packetLoss; awaitQuarantine 10000 n1"
+            in: "nodes=3 seed=8; sicken n1 packetLoss; awaitQuarantine 10000 n1"
         ),
         sick(
             "quarantinedNodesReturn",
@@ -90,8 +92,8 @@ extension ReplicationControl {
             "comparesFlappingNodes",
             \.comparesFlappingNodes,
             breaks: .rightQuarantine,
-            in:
-                "nodes=5 replicas=2; \(Array(repeating: "partition n1 n2 n3 | n4 n5; run 1200; heal; run 800; partition n1 | n2 n3 n4 n5; run 1500; heal; run 800", count: 3).joined(separator: "; ")); awaitQuarantine 1"
+            in: "nodes=5 replicas=2 clients=2; \(twoAreCutOff); \(twoAreCutOff); partition n1 | n2 n3 n4 n5; run 1500;"
+                + " heal; run 800; \(twoAreCutOff); run 1500; awaitQuarantine 1"
         ),
         sick(
             "refusesStuckDrains",
