@@ -46,7 +46,7 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
 
     @Test func `a long outage after a fault within the tolerance fails the run`() throws {
         let found = try #require(finding(after: [.init(losses: 1)], down: [0]))
-        #expect(found.knownFault == nil)
+        #expect(found.text.hasPrefix("SERVICE"))
         #expect(finding(after: [.init(losses: 1)], down: [0], seconds: 4) == nil)
     }
 
@@ -77,7 +77,7 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
         let shown: [ServiceCheck.Tolerance] = [
             .init(losses: 1, readyCount: 3), .init(losses: 0, readyCount: readyCount, hasAbsentMembers: true),
         ]
-        #expect(finding(after: shown, down: [0]).map { $0.knownFault == nil } == (readyCount == 3 ? true : nil))
+        #expect((finding(after: shown, down: [0]) != nil) == (readyCount == 3))
     }
 }
 
@@ -94,7 +94,7 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
 
     @Test func `evictions that the writes do not explain fail the run`() throws {
         let found = try #require(finding { $0.noteRequests(bytes: 100) })
-        #expect(found.knownFault == nil)
+        #expect(found.text.hasPrefix("ITEMS"))
         #expect(finding { $0.noteRequests(bytes: 400) } == nil)
     }
 

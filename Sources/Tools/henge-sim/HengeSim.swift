@@ -28,16 +28,6 @@ struct Seeds: ExpressibleByArgument {
     }
 }
 
-/// An excuse by the name of its case.
-struct ExcuseName: ExpressibleByArgument {
-    let excuse: Excuse
-
-    init?(argument: String) {
-        guard let excuse = Excuse.allCases.first(where: { "\($0)" == argument }) else { return nil }
-        self.excuse = excuse
-    }
-}
-
 /// Which seeds, and how they are run.
 struct CourseOptions: ParsableArguments {
     @Option(help: "Run one random seed.")
@@ -89,9 +79,6 @@ struct Cluster: ParsableCommand {
 
     @Option(help: "Disable this replication rule on all nodes; 'replication-controls' lists the rules.")
     var without: ControlName?
-
-    @Option(help: "Fail unless the runs use this excuse, so that a schedule shows that its known fault is found.")
-    var expectExcuse: ExcuseName?
 
     @Option(help: "Read mode of the nodes: primary or nearest.")
     var reads: ReadPlace?
@@ -171,10 +158,6 @@ struct Cluster: ParsableCommand {
         }
         if printSchedule { return }
         if passed + failed > 1 || course.log { print((["excuses used:"] + excuses.table).joined(separator: "\n")) }
-        if let excuse = expectExcuse?.excuse, excuses[excuse] == 0 {
-            print("FAIL no run has used the excuse \(excuse); if its fault is fixed, remove the excuse")
-            failed += 1
-        }
         print("\(passed) passed, \(failed) failed")
         if failed > 0 { throw ExitCode.failure }
     }

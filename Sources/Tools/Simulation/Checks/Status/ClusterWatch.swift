@@ -81,10 +81,7 @@ final class ClusterWatch {
     }
 
     private func report(_ finding: Finding?) {
-        guard let finding else { return }
-        guard let excuse = finding.knownFault else { return world.fail(finding.text) }
-        world.log("known fault \(excuse): \(finding.text)")
-        world.history.use(excuse)
+        if let finding { world.fail(finding.text) }
     }
 
     // MARK: - Faults
