@@ -288,7 +288,9 @@ let package = Package(
             swiftSettings: settings
         ),
 
-        tests("AccountsTests", ["Accounts", "ClusterCore"]),
+        // All tests are one program, so one of them links this for all.
+        .target(name: "CSerialTests", path: "Tests/CSerialTests"),
+        tests("AccountsTests", ["Accounts", "CSerialTests", "ClusterCore"]),
         tests("AdminServerTests", ["Accounts", "AdminServer", "ClusterCore", "HengeCommands", logging]),
         tests("BridgeTests", ["Accounts", "Bridge", "ClusterCore", "MemcacheProtocol", "SimulationSupport"]),
         tests(
