@@ -1,5 +1,6 @@
 import Accounts
 import CacheStore
+import ClusterCore
 import Testing
 
 @testable import CacheNode
