@@ -250,11 +250,12 @@ package struct ReplicationControl: Sendable {
             breaks: .clientOrder,
             in: "nodes=3 replicas=1 clients=40 keys=4 values=2000 buffers=16384; run 1000"
         ),
+        // The first requests are about as old as their slices' records of outcomes, so a retry of one may fail.
         ReplicationControl(
             "busyReplicasAreAwaited",
             NodeRules(.without(\.awaitsProgressingReplicas)),
             breaks: .busyReplicasStay,
-            in: "nodes=3 replicas=1 clients=100 values=20000 buffers=4000000 bandwidth=1000000; bearLoad 2000"
+            in: "nodes=3 replicas=1 clients=100 values=20000 buffers=4000000 bandwidth=1000000; run 2000; bearLoad 2000"
         ),
         ReplicationControl(
             "linkBacklogIsBounded",
