@@ -88,7 +88,7 @@ extension ClusterLog {
     /// A sole voter by the applied entries is no quorum once its unapplied entries have changed the voters.
     var isLed: Bool {
         func isThere(_ voter: NodeID) -> Bool { voter == id ? isVoter && raft.mayVote : isInContact(with: voter) }
-        return appliedVoters.isQuorum(isThere) && (!isVoter || raft.newestVoters.isQuorum(isThere))
+        return appliedVoters.isQuorum(isThere) && (!isVoter || knownVoters.isQuorum(isThere))
     }
 
     private var othersInTable: [NodeID] { table.activeGenerations.map(\.node).filter { $0 != id } }

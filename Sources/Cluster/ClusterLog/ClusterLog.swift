@@ -766,10 +766,13 @@ package struct ClusterLog: ~Copyable, Sendable {
         return LeasePong(number: number, voters: voters, leader: raft.leader)
     }
 
-    /// The voter lists that this voter reports: the newest in its log. The founder of a log already reports the voters
+    /// The newest voter lists that this node knows. A voter that the leader does not reach applies entries beyond its log.
+    var knownVoters: VoterLists { appliedIndex > raft.last.index ? appliedVoters : raft.newestVoters }
+
+    /// The voter lists that this voter reports: the newest it knows. The founder of a log already reports the voters
     /// that it is about to add, so that no lease depends on it alone and has to expire before they can vote.
     private mutating func namedVoters(_ now: Instant) -> VoterLists {
-        let voters = raft.newestVoters
+        let voters = knownVoters
         guard let foundingUntil else { return voters }
         let wanted = voterWatch.expected(voterView(voters))
         if !voters.isJoint, wanted != voters.current, now < foundingUntil {

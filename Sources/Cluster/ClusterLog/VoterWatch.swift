@@ -62,7 +62,7 @@ struct VoterWatch: Sendable {
     static let memoryMilliseconds: UInt64 = 300_000
     /// The leader prefers other members to a future voter that has stored nothing for this long.
     static let learnerLagMilliseconds: UInt64 = 1000
-    /// The same for a voter.
+    /// The same for a voter, unless the voters become fewer.
     static let voterLagMilliseconds: UInt64 = 10_000
 
     private let rules: RaftRules
@@ -138,15 +138,21 @@ struct VoterWatch: Sendable {
     // MARK: Queries
 
     func desired(_ view: View) -> [NodeID] {
-        var candidates = candidates(view)
-        for lag in lags {
-            let limit = view.voters.contains(lag.node) ? Self.voterLagMilliseconds : Self.learnerLagMilliseconds
-            guard view.now.milliseconds(since: lag.since) >= limit,
-                let index = candidates.firstIndex(where: { $0.id == lag.node })
-            else { continue }
-            candidates[index].isLagging = true
+        func choice(voterLagMilliseconds: UInt64) -> [NodeID] {
+            var candidates = candidates(view)
+            for lag in lags {
+                let limit = view.voters.contains(lag.node) ? voterLagMilliseconds : Self.learnerLagMilliseconds
+                guard view.now.milliseconds(since: lag.since) >= limit,
+                    let index = candidates.firstIndex(where: { $0.id == lag.node })
+                else { continue }
+                candidates[index].isLagging = true
+            }
+            return choose(among: candidates, view)
         }
-        return choose(among: candidates, view)
+        let wanted = choice(voterLagMilliseconds: Self.voterLagMilliseconds)
+        // If some voters have to go anyway, those that lag go first.
+        let shrinks = wanted.count < view.voters.current.count
+        return shrinks ? choice(voterLagMilliseconds: Self.learnerLagMilliseconds) : wanted
     }
 
     /// The voters that a founder is about to add, before the members have registered.
