@@ -13,6 +13,8 @@ struct RereplicationForecast: Sendable {
     /// The ring's members that are down. Without any, the suspects, which leave the ring at once if the delay is 0.
     private let absent: [(id: NodeID, name: String, downSince: Instant?)]
     private let sliceBytes: Double
+    /// The report of a member whose items are like those that move.
+    private let typical: NodeReport
     private let replicas: Int
 
     /// Nil while all members of the ring are alive.
@@ -26,6 +28,7 @@ struct RereplicationForecast: Sendable {
             .map(\.report)
         let slices = reports.reduce(0) { $0 + Double($1.storedSlices) }
         sliceBytes = reports.reduce(0) { $0 + Double($1.storedBytes) } / max(1, slices)
+        typical = reports.first ?? NodeReport()
         self.replicas = replicas
     }
 
@@ -34,7 +37,7 @@ struct RereplicationForecast: Sendable {
         let rooms = ring.numbers.map { peers[$0] }.filter { peer in
             !absent.contains { $0.id == peer.nodeGeneration.node }
         }
-        .map(Self.roomBytes)
+        .map(roomBytes)
         return Self.evictedPercent(sliceBytes: sliceBytes, rooms: rooms, replicas: replicas)
     }
 
@@ -47,14 +50,13 @@ struct RereplicationForecast: Sendable {
         return percent >= percentMin ? percent : nil
     }
 
-    private static func roomBytes(of peer: PeerTable.Peer) -> Double {
-        // Dead records are compacted away only until three quarters of the disk are live.
-        let disk = peer.report.diskTier.map {
-            $0.state == .working ? max($0.liveBytes, $0.sizeBytes / 4 * 3) : $0.liveBytes
-        }
+    /// What a member stores, and what it can add.
+    private func roomBytes(of peer: PeerTable.Peer) -> Double {
+        guard let record = peer.record else { return 0 }
         // The index and dead items take a part of the memory, so a store is full before its items fill it.
-        let memory = max(Double(peer.report.bytes), Double(peer.record?.memoryBytes ?? 0) * 7 / 8)
-        return memory + Double(disk ?? 0)
+        let memory = RoomEstimate.memoryRoom(record, peer.report) - Int(clamping: record.memoryBytes / 8)
+        let disk = RoomEstimate.diskRoom(record, peer.report, for: typical)
+        return Double(peer.report.storedBytes) + Double(max(0, memory)) + Double(disk)
     }
 
     /// The warning of `status` before the re-replication; nil if the items fit, or no member is down yet.
