@@ -48,9 +48,10 @@ class Items:
         finally:
             session.close()
 
-    def read(self) -> int:
-        """Reads each key once, through the nodes in turn. Returns how many acknowledged values were missing."""
-        addresses, lost = list(self._cluster.clients().items()), self.checker.lost
+    def read(self, *via: str) -> int:
+        """Reads each key once, through these nodes or all. Returns how many acknowledged values were missing."""
+        addresses = [(name, address) for name, address in self._cluster.clients().items() if not via or name in via]
+        lost = self.checker.lost
         for index, (name, address) in enumerate(addresses):
             counts = load.sweep(self.checker, {name: address}, self.keys[index :: len(addresses)], batch=self._batch)
             assert counts.errors == 0 and counts.answered == counts.asked, f"through {name}: {counts.line()}"

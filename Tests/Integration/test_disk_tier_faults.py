@@ -190,8 +190,7 @@ class OneBadDiskTest(DiskTierTest):
         self.assert_all_right(cluster, items)
         self.assert_survives_kill(cluster, items, "n3")
 
-    @support.long
-    def test_failing_reads_beside_a_hot_restart_cost_no_item(self) -> None:
+    def begin_restart_beside_failing_reads(self) -> tuple[Cluster, Items]:
         cluster = self.tiered(3, "256M")
         items = Items(cluster, 5_000)
         items.write()
@@ -199,9 +198,23 @@ class OneBadDiskTest(DiskTierTest):
         os.truncate(disk.file(cluster.node("n3")), 4096)
         done = cluster.run("restart", "--detach", via="n1")
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assert_all_right(cluster, items)
+        return cluster, items
+
+    @support.long
+    def test_failing_reads_beside_a_hot_restart_cost_no_item(self) -> None:
+        cluster, items = self.begin_restart_beside_failing_reads()
+        self.assertEqual(items.read("n2", "n3"), 0, cluster.log_tail("n3"))
         cluster.wait_settled()
         self.assert_all_right(cluster, items)
+
+    @support.long
+    def test_failing_reads_through_a_restarting_node_cost_only_their_own_items(self) -> None:
+        """The restart waits for these reads, so they cannot wait for it."""
+        cluster, items = self.begin_restart_beside_failing_reads()
+        missed = items.read("n1")
+        cluster.wait_settled()
+        self.assertEqual(self.assert_none_wrong(items), missed)
+        self.assertIn("closed=0", cluster.log_tail("n1", 10_000))
 
     @support.long
     def test_a_disk_that_recovers_gets_its_items_back_unasked(self) -> None:
