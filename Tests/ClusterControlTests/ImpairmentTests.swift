@@ -39,7 +39,7 @@ import Testing
         var member = SickMember(
             id: NodeID(high: 0, low: 3),
             name: "n3",
-            evidence: SickEvidence(.flapping),
+            evidence: SickEvidence(.lateAnswers, percent: 4),
             isQuarantined: true
         )
         member.lacksRoom = true
@@ -47,6 +47,19 @@ import Testing
         (condition.impairments, condition.unsettled) = ([Impairment(member)], 100)
         #expect(condition.health.sentence == "the slices of n3 lack a replica during the quarantine")
         #expect(condition.health.reason?.hasSuffix("because the other nodes have no room for them") == true)
+    }
+
+    @Test(arguments: [SickEvidence(.flapping), SickEvidence(.largePackets)])
+    func `the failure tolerance does not count on a voter that loses the log's messages`(evidence: SickEvidence) {
+        var member = SickMember(id: NodeID(high: 0, low: 3), name: "n3", evidence: evidence, isQuarantined: true)
+        var condition = condition()
+        condition.impairments = [Impairment(member)]
+        #expect(condition.health.level == .atRisk)
+        #expect(condition.health.sentence == "a failure of n1 or n2 would lose quorum and stop the cluster")
+        #expect(condition.health.failureTolerance == "any 1 node except n1 and n2 may fail")
+        member.isRecovering = true
+        condition.impairments = [Impairment(member)]
+        #expect(condition.health.sentence == "fully replicated; any 1 of 3 nodes may fail")
     }
 
     @Test func `a sick member's evidence says why it still serves`() {

@@ -141,11 +141,16 @@ package struct ClusterCondition: Hashable, Sendable {
     /// The number of slices that are unavailable to this node's clients.
     package var unserved: Int { hasLease || isEnding ? withoutPrimary : Slice.count }
 
+    /// Whether the failure tolerance may count on a member's vote.
+    private func isReliableVoter(_ member: Member) -> Bool {
+        member.isLiving && member.isVoter && !impairments.contains { $0.interruptsVoting && $0.member == member.name }
+    }
+
     /// Whether all is served, with all items, once these members are lost at the same time.
     func survives(loss lost: Set<Int>) -> Bool {
         let left = living.filter { !lost.contains($0) }
         guard left.contains(where: { !members[$0].isWitness }) else { return false }
-        guard mayGoOnAlone || left.count(where: { members[$0].isVoter }) * 2 > votes else { return false }
+        guard mayGoOnAlone || left.count(where: { isReliableVoter(members[$0]) }) * 2 > votes else { return false }
         return !placements.contains { $0.isSubset(of: lost) }
     }
 
@@ -154,7 +159,7 @@ package struct ClusterCondition: Hashable, Sendable {
         guard hasLease, withoutPrimary == 0 else { return 0 }
         let servers = living.count { !members[$0].isWitness } - 1
         let spareReplicas = (placements.map(\.count).min() ?? 1) - 1
-        let votesLeft = mayGoOnAlone ? .max : living.count { members[$0].isVoter } - votes / 2 - 1
+        let votesLeft = mayGoOnAlone ? .max : members.count(where: isReliableVoter) - votes / 2 - 1
         return max(0, min(servers, spareReplicas, votesLeft))
     }
 
@@ -284,7 +289,7 @@ package struct ClusterCondition: Hashable, Sendable {
         if replicas == 0 {
             return risk("no replicas: any node failure loses items", "set cluster.replicas to 1 on all nodes")
         }
-        let voters = members.filter { $0.isLiving && $0.isVoter }
+        let voters = members.filter(isReliableVoter)
         let lacksVotes = !mayGoOnAlone && (voters.count - 1) * 2 <= votes
         let loss =
             lacksVotes && voters.count < living.count ? "a failure of \(Self.list(voters, "or"))" : "one more failure"

@@ -18,6 +18,8 @@ package struct Impairment: Hashable, Sendable {
     let remedy: String
     /// The member is quarantined and still in the ring, so nothing resyncs its slices.
     var holdsBackReplicas = false
+    /// The member loses the log's messages, at times or always, so a quorum cannot depend on it.
+    var interruptsVoting = false
 
     var sentence: String {
         "\(member) \(state == .relayed ? "has a broken link" : "is \(state.rawValue)"): \(evidence)"

@@ -23,6 +23,7 @@ extension Impairment {
             "check the \(check) of \(sick.name)" + (sick.isQuarantined ? ", which then returns by itself" : "")
             + (sick.lacksRoom ? ", or add a node" : "")
         holdsBackReplicas = sick.isQuarantined && !sick.isOutOfRing
+        interruptsVoting = [.flapping, .largePackets].contains(sick.evidence.cause) && !sick.isRecovering
     }
 }
 
