@@ -160,6 +160,8 @@ class SickNodeTest(NetworkTest):
         cluster = self.cluster(4)
         with self.loaded(cluster, ready=["n1", "n2", "n4"]), bad_network(cluster, [SICK], bytes_max=1_200):
             await_quarantine(cluster, SICK)
+            until = time.monotonic() + PATIENCE_SECONDS
+            poll("no slices", until, lambda: cluster.member(SICK, via="n1")["copies"] == 0, 0.3)
             self.assertNotIn("henge forget", cluster.run("status", via="n1").stdout)
             refused = cluster.run("drain", SICK, via="n1", timeout=PATIENCE_SECONDS)
             self.assertNotEqual(refused.returncode, 0)

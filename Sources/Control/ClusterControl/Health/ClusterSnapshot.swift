@@ -1,6 +1,7 @@
 package import ClusterCore
 package import Membership
 package import PeerProtocol
+import SliceTable
 
 /// What `status` shows of one member.
 package struct MemberView: Sendable {
@@ -17,6 +18,17 @@ package struct MemberView: Sendable {
     /// From this node; nil for itself, for a member that is down, and before the first answer.
     package var roundTripMicroseconds: UInt64?
     var sickness: SickMember?
+
+    /// The reports of a quarantined member may not arrive, so its last one can count slices that the log has taken from it.
+    func corrected(by table: SliceTable) -> MemberView {
+        guard sickness?.isQuarantined == true, table.quarantinedSlices(of: record.id) == QuarantinedSlices() else {
+            return self
+        }
+        var view = self
+        (view.report.primaries, view.report.storedSlices) = (0, 0)
+        (view.report.settled, view.report.moving, view.report.underReplicated) = (0, 0, 0)
+        return view
+    }
 }
 
 extension MemberRecord {

@@ -51,7 +51,7 @@ extension ControlPlane {
                 sickness: sick.first { $0.id == record.id }
             )
         }
-        return members.sorted { $0.record.name < $1.record.name }
+        return members.map { $0.corrected(by: log.table) }.sorted { $0.record.name < $1.record.name }
     }
 
     /// The cluster as this node knows it.
