@@ -10,6 +10,7 @@ from typing import Callable
 import skips
 from harness import load
 from harness.checker import Checker
+from harness.cluster_watch import ClusterWatch, quarantines
 from harness.network import NamespacesRefused, Network, NetworkCluster
 from harness.nodes import Cluster
 
@@ -99,6 +100,11 @@ class ClusterTest(unittest.TestCase):
             self.fail(
                 f"stale {checker.stale}, lost {checker.lost}, foreign {checker.foreign}; seed {seed}\n{found}\n{logs}"
             )
+
+    def assert_calm(self, cluster: Cluster, watch: ClusterWatch) -> None:
+        """No node was ever quarantined, and no vote has moved during the watch."""
+        self.assertEqual(quarantines(cluster), [])
+        self.assertEqual(watch.voter_changes(), 0, "changes of the voters")
 
     def serve(self, *arguments: str, timeout: float = 15.0) -> subprocess.CompletedProcess[str]:
         """`henge serve` that is expected to end by itself."""

@@ -45,6 +45,7 @@ class GatewayOverloadTest(ClusterTest):
         reports.append(f"gateway {gateway.peak_bytes // MIB} MiB, nodes {over // MIB} MiB over --memory")
         self.assertLessEqual(max(gateway.peak_bytes, over), OVERHEAD_BYTES)
         self.assertEqual(watch.increase(FENCED), 0, "fenced nodes")
+        self.assert_calm(self.nodes, watch)
 
     def read_late(self, gets: Gets) -> Delivery:
         """Reads the replies only after the gateway has stopped fetching values and has served another client."""

@@ -50,6 +50,7 @@ class OverloadTest(ClusterTest):
             self.assertLessEqual(over // MIB, OVERHEAD_BYTES // MIB, "peak resident MiB over --memory")
         with self.subTest("fencing"):
             self.assertEqual(watch.increase(FENCED), 0, "fenced nodes")
+            self.assert_calm(self.nodes, watch)
 
     def assert_every_value_arrives(self, reads: LargeReads) -> None:
         delivery = reads.read()
@@ -152,3 +153,4 @@ class OverloadTest(ClusterTest):
         reports.append(f"{survival.lost:,} of {survival.before:,} items lost, {watch.increase(EMPTIED)} slices emptied")
         self.assertGreater(survival.before, 30_000)
         self.assertEqual((survival.lost, watch.increase(EMPTIED)), (0, 0))
+        self.assert_calm(self.nodes, watch)

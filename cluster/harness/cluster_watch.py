@@ -1,4 +1,4 @@
-"""What the metrics of a cluster show while something happens to it: fenced nodes and under-replicated slices."""
+"""What the metrics of a cluster show while something happens to it: fences, votes and under-replicated slices."""
 
 from __future__ import annotations
 
@@ -31,6 +31,12 @@ def covered_seconds(intervals: Iterable[tuple[float, float]]) -> float:
     return total
 
 
+def quarantines(cluster: Cluster) -> list[str]:
+    """The log lines in which any node reports a quarantine. Unlike a counter, they outlast a restart."""
+    logs = [node.log.read_text(errors="replace") for node in cluster.nodes if node.log.exists()]
+    return [line for log in logs for line in log.splitlines() if "a sick node was quarantined" in line]
+
+
 class ClusterWatch:
     """Polls each node in a thread of its own, so that a paused node delays no other. Any thread may read it."""
 
@@ -46,6 +52,8 @@ class ClusterWatch:
         self._sampled_at: dict[str, float] = {}
         # The times of the samples after which a node's `TRANSFERRED` grew.
         self._transfers: list[float] = []
+        # By node: whether it votes and how many voters it knows, each time that this has changed.
+        self._votes: dict[str, list[tuple[float, float]]] = {}
 
     @contextlib.contextmanager
     def running(self) -> Iterator[ClusterWatch]:
@@ -67,6 +75,11 @@ class ClusterWatch:
         """By how much one of the counters has grown, over all nodes but the named one."""
         with self._lock:
             return sum(count for (node, name), count in self._increase.items() if name == counter and node != but)
+
+    def voter_changes(self) -> int:
+        """How often a node has gained or lost its vote, or has seen the number of voters change."""
+        with self._lock:
+            return sum(len(votes) - 1 for votes in self._votes.values())
 
     def short_seconds(self) -> float:
         """For how long any node reported a slice without all its replicas."""
@@ -114,4 +127,7 @@ class ClusterWatch:
             # A node without a lease, such as one that is joining, may not know the state of the slices.
             if metrics["henge_serving_lease"] and any(metrics[state] for state in _SHORT):
                 self._short_since[name] = now
+            vote = (metrics["henge_voting"], metrics["henge_voters"])
+            if metrics["henge_serving_lease"] and self._votes.get(name, [])[-1:] != [vote]:
+                self._votes.setdefault(name, []).append(vote)
         return True
