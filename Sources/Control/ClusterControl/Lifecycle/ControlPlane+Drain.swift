@@ -3,6 +3,7 @@ import ClusterCore
 import ClusterLog
 import Membership
 import PeerProtocol
+import Raft
 
 // This node's drain, and the reports of the drains of others (`DrainLedger`).
 
@@ -88,7 +89,7 @@ extension ControlPlane {
         ) {
             call.effects.append(.log(.drainBlocked(reason)))
         }
-        let isDone = left == 0 && replication.isSummaryCurrent && !log.hasVoteToPassOn
+        let isDone = left == 0 && replication.isSummaryCurrent && !log.hasVoteToPassOn && !log.appliedVoters.isJoint
         guard isDone || !configuration.replication.rules.drainsCompletely else { return }
         drains.end(.done)
         announceDrain(.drained, &call)

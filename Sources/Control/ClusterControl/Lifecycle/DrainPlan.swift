@@ -44,7 +44,8 @@ package struct DrainPlan: Sendable {
     private static func condition(of records: [MemberRecord], _ snapshot: ClusterSnapshot) -> ClusterCondition {
         let voters = VoterChoice.next(
             after: records.filter { snapshot.voters.contains($0.name) }.map(\.id),
-            among: records.map { VoterCandidate(id: $0.id, zone: $0.zone, standing: $0.isLiving ? .ready : .failed) }
+            among: records.map { VoterCandidate(id: $0.id, zone: $0.zone, standing: $0.isLiving ? .ready : .failed) },
+            leader: records.first { $0.name == snapshot.logLeader }?.id
         )
         let members = records.map { record in
             var member = ClusterCondition.Member(record, isVoter: voters.contains(record.id))
