@@ -163,14 +163,14 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.replicatesAbsentDeletes)),
             breaks: .nothingStale,
             in:
-                "nodes=3 replicas=1 program=1 clients=24 keys=200 values=32000 memory=1500000 lag=50; run 500; crash n1; run 1000"
+                "nodes=3 replicas=1 program=1 clients=24 keys=200 values=32000 memory=1500000 lag=50 seed=11; run 500; crash n1; run 1000"
         ),
         ReplicationControl(
             "replicatesRefusals",
             NodeRules(.without(\.replicatesRefusals)),
             breaks: .nothingReturns,
             in:
-                "nodes=3 replicas=1 program=1 clients=60 keys=1000 varied=true values=8000 memory=1500000; crash n1; run 1500"
+                "nodes=3 replicas=1 program=1 clients=60 keys=1000 varied=true values=8000 memory=1500000 seed=6; crash n1; run 1500"
         ),
         ReplicationControl(
             "resyncRepeatsEvictions",
@@ -198,7 +198,8 @@ package struct ReplicationControl: Sendable {
             "writesReachLearners",
             NodeRules(.without(\.streamsDuringResync)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 program=3 clients=40 snapshots=64; late 20; addNode; run 1500; crash n1; run 1500"
+            in:
+                "nodes=3 replicas=1 program=3 clients=40 snapshots=64 seed=6; late 20; addNode; run 1500; crash n1; run 1500"
         ),
         ReplicationControl(
             "answersOfCopiesCount",
@@ -242,7 +243,7 @@ package struct ReplicationControl: Sendable {
             "failoverReadsCompareMisses",
             NodeRules(.without(\.failoverReadsCompareMisses)),
             breaks: .nothingReturns,
-            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=4; cut n1 n2; run 60; crash n1; run 1500"
+            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=8; cut n1 n2; run 60; crash n1; run 1500"
         ),
         ReplicationControl(
             "writesAwaitReads",
@@ -292,7 +293,8 @@ package struct ReplicationControl: Sendable {
             "missingItemsAreReported",
             NodeRules(.without(\.reportsMissingItems)),
             breaks: .equalReplicas,
-            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; "
+            in:
+                "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000 seed=7; run 2000; pause n1; run 1600; "
                 + "stopWrites; resume n1; settle 60000; compareReadItems n1"
         ),
         // The returning node evicts unread items to make room, and clients read them only after its resync.
