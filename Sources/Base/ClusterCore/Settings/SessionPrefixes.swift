@@ -1,0 +1,100 @@
+/// Recognizes sessions: the keys whose values an application cannot compute again (`sessions.prefixes`).
+///
+/// A prefix matches at the start of a key or after any colon in it, because libraries put a namespace or a version
+/// in front. It matches in every tenant.
+package struct SessionPrefixes: Hashable, Sendable {
+    package static let prefixesMax = 64
+    package static let prefixBytesMax = 250
+
+    /// Rails' cache store, Django's `cache` backend, PHP's session handler, and Rack with Dalli.
+    package static let standard = SessionPrefixes([
+        "_session_id:", "django.contrib.sessions.cache", "memc.sess.", "rack:session:",
+    ])
+    /// Matches no key.
+    package static let empty = SessionPrefixes([])
+
+    /// The keys of Django's `cached_db` backend begin like those of its `cache` backend, but their items are copies of
+    /// database rows. Only a prefix that contains this text matches them. A session id has no underscore.
+    private static let copies = Array("django.contrib.sessions.cached_db".utf8)
+
+    /// Sorted by their bytes, and distinct.
+    package let prefixes: [String]
+    /// For each prefix: its length, then its bytes.
+    private let bytes: [UInt8]
+    /// A bit for the low six bits of each prefix's first byte. It rules out most places in a key with one test.
+    private let initials: UInt64
+
+    /// - Precondition: the prefixes are within the limits, and none is empty.
+    package init(_ prefixes: [String]) {
+        self.prefixes = CacheAsideSettings.sorted(prefixes)
+        precondition(Self.areWithinLimits(self.prefixes), "the session prefixes \(prefixes) are out of range")
+        bytes = self.prefixes.flatMap { [UInt8($0.utf8.count)] + $0.utf8 }
+        initials = self.prefixes.flatMap { $0.utf8.prefix(1) }.reduce(0) { $0 | 1 &<< UInt64($1) }
+    }
+
+    package var isEmpty: Bool { bytes.isEmpty }
+
+    /// Whether a key is a session. It reads the whole key and allocates nothing.
+    ///
+    /// - Parameter stored: the key in its stored form (`StoredKey`).
+    package func matches(_ stored: UnsafeRawBufferPointer) -> Bool {
+        guard initials != 0 else { return false }
+        let key = StoredKey.shown(stored)
+        var start = 0
+        while start < key.count {
+            if initials &>> UInt64(key[start]) & 1 != 0, begins(UnsafeRawBufferPointer(rebasing: key[start...])) {
+                return true
+            }
+            while start < key.count, key[start] != UInt8(ascii: ":") { start &+= 1 }
+            start &+= 1
+        }
+        return false
+    }
+
+    /// Whether a key, as a client sends it, is a session.
+    package func matches(_ key: String) -> Bool { Array(key.utf8).withUnsafeBytes { matches($0) } }
+
+    private func begins(_ rest: UnsafeRawBufferPointer) -> Bool {
+        bytes.withUnsafeBufferPointer { bytes in
+            var start = 0
+            while start < bytes.count {
+                let length = Int(bytes[start])
+                start &+= 1
+                var equal = 0
+                while equal < min(length, rest.count), rest[equal] == bytes[start &+ equal] { equal &+= 1 }
+                if equal == length, length >= Self.copies.count || !rest.starts(with: Self.copies) { return true }
+                start &+= length
+            }
+            return false
+        }
+    }
+
+    private static func areWithinLimits(_ prefixes: [String]) -> Bool {
+        prefixes.count <= prefixesMax && prefixes.allSatisfy { (1...prefixBytesMax).contains($0.utf8.count) }
+    }
+
+    // Strings compare by canonical equivalence, but keys by their bytes.
+    package static func == (left: Self, right: Self) -> Bool { left.bytes == right.bytes }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(bytes) }
+}
+
+// The encoding: a count of one byte, then each prefix with a length of one byte.
+
+extension SessionPrefixes {
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        var prefixes: [String] = []
+        for _ in 0..<(try reader.integer(UInt8.self)) { prefixes.append(try reader.shortText()) }
+        guard Self.areWithinLimits(prefixes), CacheAsideSettings.sorted(prefixes) == prefixes else {
+            throw MalformedBytes()
+        }
+        self.init(prefixes)
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        buffer.append(UInt8(prefixes.count))
+        for prefix in prefixes { buffer.appendShortText(prefix) }
+    }
+
+    package var encodedBytes: Int { 1 + bytes.count }
+}
