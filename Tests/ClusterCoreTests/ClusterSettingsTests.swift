@@ -35,6 +35,16 @@ import Testing
         #expect(encoded(sample, as: .init(.second)) == [2, 0x81, 0xdc, 5])
     }
 
+    @Test func `sessions and the policy for outages need cluster version 5, and come with it`() {
+        var settings = sample
+        (settings.sessions, settings.afterOutage) = (SessionPrefixes(["login:"]), .keep)
+        #expect(decoded(encoded(settings, as: .tagged), as: .tagged) == settings)
+        #expect(settings.text.hasSuffix(" sessions.prefixes=login: after-outage=keep"))
+        #expect(settings.limited(to: .fourth) == sample)
+        #expect(sample.raised(from: .fourth, to: .fifth, by: settings) == settings)
+        #expect(sample.raised(from: .third, to: .fourth, by: settings) == sample)
+    }
+
     @Test func `from cluster version 3 on they are tagged fields`() {
         #expect(encoded(sample, as: .init(.third)) == [4, 1, 1, 0, 2, 2, 1, 0, 1, 3, 2, 0, 0xdc, 5, 4, 1, 0, 32])
     }

@@ -144,6 +144,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var disablesWatch = false
     package var casBits = CASBits.long
     package var cacheAside = CacheAsideSettings()
+    package var sessions = SessionPrefixes.standard
     /// How many misses of cache-aside keys the process remembers until their refills.
     package var openMissesMax = 131_072
     static let openMissesRange = 1024...16_777_216
@@ -152,6 +153,7 @@ package struct NodeSettings: Hashable, Sendable {
 
     /// Who may serve when the cluster is split.
     package var partition = PartitionPolicy.auto
+    package var afterOutage = OutagePolicy.auto
     /// Where the node answers reads from.
     package var reads = ReadPlace.primary
 

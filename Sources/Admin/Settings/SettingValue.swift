@@ -196,6 +196,16 @@ package enum SettingValue: Hashable, Sendable {
         return prefixes
     }
 
+    func asSessionPrefixes() throws(SettingsError) -> SessionPrefixes {
+        let prefixes = try asPrefixes()
+        guard !prefixes.contains(CacheAsideSettings.allKeys) else {
+            throw SettingsError(
+                "'*' is not a prefix of sessions: name their keys, or set cluster.after-outage to keep to spare all items"
+            )
+        }
+        return SessionPrefixes(prefixes)
+    }
+
     private static func check(prefix: String) throws(SettingsError) {
         guard !prefix.isEmpty else {
             throw SettingsError("a prefix is empty: remove it or the extra comma, or write '*' for all keys")

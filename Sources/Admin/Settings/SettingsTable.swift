@@ -5,7 +5,7 @@ import ClusterCore
 package enum SettingsTable {
     /// All settings: the top level first, then section by section.
     package static let all: [Setting] = Array(
-        [top, client, cluster, cacheAside, disk, store, stop, admin, log].joined()
+        [top, client, cluster, sessions, cacheAside, disk, store, stop, admin, log].joined()
     )
 
     /// The setting with that key path.
@@ -398,6 +398,20 @@ package enum SettingsTable {
                 """
         ),
         Setting(
+            "cluster.after-outage",
+            "--after-outage",
+            .choice(\.afterOutage, "POLICY"),
+            group: .cluster,
+            roles: [.node, .witness],
+            scope: .adopted,
+            reload: .value,
+            help: """
+                what becomes of the items after the quorum was lost for longer than a failover takes: keep, flush (all \
+                but sessions) or auto (flush if more than half of the weight has lost its memory); needs cluster \
+                version 5
+                """
+        ),
+        Setting(
             "cluster.fence-delay",
             "--fence-delay",
             .milliseconds(\.fenceDelayMilliseconds, in: ClusterSettings.fenceDelayMillisecondsRange),
@@ -500,6 +514,29 @@ package enum SettingsTable {
         ),
     ]
 
+    private static let sessions: [Setting] = [
+        Setting(
+            "sessions.prefixes",
+            "--sessions",
+            SettingField(
+                \.sessions,
+                .list,
+                "PREFIX,…",
+                show: { SettingField.list($0.prefixes) },
+                parse: { value, _ throws(SettingsError) in try value.asSessionPrefixes() }
+            ),
+            group: .cluster,
+            roles: [.node, .witness],
+            scope: .adopted,
+            reload: .value,
+            help: """
+                prefixes of the keys that applications cannot compute again, at most 64, which match at a key's start \
+                or after a colon; cache-aside and the flush after an outage spare these keys; a value replaces the \
+                default, which has the sessions of Rails, Django, PHP and Rack; needs cluster version 5
+                """
+        )
+    ]
+
     private static let cacheAside: [Setting] = [
         Setting(
             "cache-aside.prefixes",
@@ -537,7 +574,7 @@ package enum SettingsTable {
             scope: .adopted,
             reload: .value,
             help: """
-                prefixes of the keys that are neither protected nor observed, such as sessions and locks, at most 64; \
+                prefixes of the keys that are neither protected nor observed, such as locks and counters, at most 64; \
                 needs cluster version 4
                 """
         ),

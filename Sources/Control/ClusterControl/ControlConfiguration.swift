@@ -32,6 +32,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var fenceDelayMilliseconds: UInt64?
     package var hasShortUniques = false
     package var cacheAside = CacheAsideSettings()
+    package var sessions = SessionPrefixes.standard
+    package var afterOutage = OutagePolicy.auto
 
     package init() {}
 }
@@ -85,4 +87,16 @@ package struct ControlConfiguration: Sendable {
     package var rules: ClusterRules = .all
 
     package init() {}
+
+    /// What this node is configured with, which may differ from the cluster's settings.
+    var clusterSettings: ClusterSettings {
+        var settings = ClusterSettings(
+            replicas: changeable.replicas ?? replication.replicas,
+            partition: changeable.partition ?? replication.partition,
+            fenceDelayMilliseconds: changeable.fenceDelayMilliseconds ?? replication.fenceDelayMilliseconds,
+            hasShortUniques: changeable.hasShortUniques
+        )
+        (settings.sessions, settings.afterOutage) = (changeable.sessions, changeable.afterOutage)
+        return settings.with(changeable.cacheAside)
+    }
 }

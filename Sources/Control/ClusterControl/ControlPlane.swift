@@ -122,14 +122,7 @@ package struct ControlPlane: ~Copyable {
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
         let clusterID = local.log.table.clusterID ?? memory.clusterID
         localLog = consume local
-        let replication = configuration.replication
-        let configured = ClusterSettings(
-            replicas: replication.replicas,
-            partition: replication.partition,
-            fenceDelayMilliseconds: replication.fenceDelayMilliseconds,
-            hasShortUniques: configuration.changeable.hasShortUniques
-        )
-        let settings = profile?.settings ?? configured.with(configuration.changeable.cacheAside).limited(to: version)
+        let settings = profile?.settings ?? configuration.clusterSettings.limited(to: version)
         profiles = ProfileTracker(
             version: version,
             settings: settings,
@@ -165,7 +158,8 @@ package struct ControlPlane: ~Copyable {
             own: Self.own,
             version: version,
             replicas: Int(settings.replicas),
-            cacheAside: settings.cacheAside
+            cacheAside: settings.cacheAside,
+            sessions: settings.sessions
         )
         localLog.log.mayBranch = !isSafe
         if configuration.changeable.savesOnStop, configuration.rules.awaitsSavedSlices, memory.members != nil {

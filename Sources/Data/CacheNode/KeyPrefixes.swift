@@ -7,22 +7,34 @@ struct KeyPrefixes: Equatable {
     /// For each exception and then each name: its length, then its bytes.
     private let bytes: [UInt8]
     private let exceptionCount: Int
+    let sessions: SessionPrefixes
+    /// For each name, whether it is the start of sessions only. No other name covers a session.
+    private let namesSessions: [Bool]
 
-    init(protectedBy settings: CacheAsideSettings) { self.init(settings.prefixes, except: settings.exceptions) }
+    init(protectedBy topology: Topology) {
+        self.init(topology.cacheAside.prefixes, except: topology.cacheAside.exceptions, sessions: topology.sessions)
+    }
 
-    init(_ prefixes: [String], except exceptions: [String] = []) {
+    init(_ prefixes: [String], except exceptions: [String] = [], sessions: SessionPrefixes = .empty) {
         func pattern(_ name: String) -> [UInt8] { name == CacheAsideSettings.allKeys ? [] : Array(name.utf8) }
         names = prefixes.filter { $0.utf8.count <= StoredKey.bytesMax }.sorted { pattern($0).count > pattern($1).count }
         exceptionCount = exceptions.count
         bytes = (exceptions + names).map(pattern).flatMap { [UInt8($0.count)] + $0 }
+        self.sessions = sessions
+        namesSessions = names.map { sessions.matches($0) }
     }
 
-    /// The index in `names` of the longest prefix that matches; nil if none does, or if an exception does.
+    /// The index in `names` of the longest prefix that matches; nil if none does, if an exception does, or if the key is
+    /// a session that the prefix does not name.
     ///
     /// - Parameter stored: the key in its stored form (`StoredKey`).
     func index(of stored: UnsafeRawBufferPointer) -> Int? {
-        let key = StoredKey.shown(stored)
-        return bytes.withUnsafeBufferPointer { bytes in
+        guard let index = longestMatch(StoredKey.shown(stored)) else { return nil }
+        return !namesSessions[index] && sessions.matches(stored) ? nil : index
+    }
+
+    private func longestMatch(_ key: UnsafeRawBufferPointer) -> Int? {
+        bytes.withUnsafeBufferPointer { bytes in
             var (index, start) = (-exceptionCount, 0)
             while start < bytes.count {
                 let length = Int(bytes[start])

@@ -104,6 +104,8 @@ package final class Topology: Sendable {
     package let failoverMillisecondsMax: UInt64
     /// The cluster's settings. They are off before cluster version 3, whose frames carry the bounds of misses.
     package let cacheAside: CacheAsideSettings
+    /// The cluster's setting. It is empty before cluster version 5, and at a gateway while cache-aside is off.
+    package let sessions: SessionPrefixes
 
     package init(
         version: UInt64,
@@ -123,7 +125,8 @@ package final class Topology: Sendable {
         lacksQuorum: Bool = false,
         seesQuorum: Bool = true,
         failoverMillisecondsMax: UInt64? = nil,
-        cacheAside: CacheAsideSettings = CacheAsideSettings()
+        cacheAside: CacheAsideSettings = CacheAsideSettings(),
+        sessions: SessionPrefixes = .empty
     ) {
         self.version = version
         self.own = own
@@ -144,6 +147,7 @@ package final class Topology: Sendable {
         self.seesQuorum = seesQuorum
         self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
         self.cacheAside = cacheAside.limited(to: clusterVersion)
+        self.sessions = clusterVersion >= .fifth ? sessions : .empty
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {

@@ -138,6 +138,8 @@ package final class EventLog: Sendable {
                     "cache-aside.hold-off": "\(settings.cacheAside.holdOffMilliseconds)ms",
                     "cache-aside.except": .string(settings.cacheAside.exceptions.joined(separator: ",")),
                     "cache-aside.observe": .string(settings.cacheAside.observed.joined(separator: ",")),
+                    "sessions.prefixes": .string(settings.sessions.prefixes.joined(separator: ",")),
+                    "after-outage": "\(settings.afterOutage.rawValue)",
                 ]
             )
         case .settingsDiffer(let difference):

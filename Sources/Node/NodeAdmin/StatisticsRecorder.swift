@@ -151,6 +151,7 @@ final class StatisticsRecorder: Sendable {
         if !cacheAside.isEmpty { report.cacheAside = cacheAside }
         let observations = node.shared.observationReports
         if !observations.isEmpty { report.observations = observations }
+        report.matchedExceptions = node.shared.shards?.matchedExceptions() ?? []
         report.diskTier = facts.process.disk.map {
             DiskTierCounts(hits: facts.store.diskHits, writtenBytes: $0.log.writtenBytes)
         }

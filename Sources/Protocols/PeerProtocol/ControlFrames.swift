@@ -208,7 +208,9 @@ package struct NodeReport: Hashable, Sendable {
     /// `blocked` is truncated to this many bytes on the wire.
     package static let blockedBytesMax = 200
     /// The bits of the byte that says what follows the text.
-    private static let partBits: (cacheAside: UInt8, diskTier: UInt8, relaying: UInt8) = (1, 2, 128)
+    private static let partBits: (cacheAside: UInt8, diskTier: UInt8, settings: UInt8, relaying: UInt8) = (
+        1, 2, 64, 128
+    )
 
     package init() {}
 
@@ -222,8 +224,8 @@ package struct NodeReport: Hashable, Sendable {
         drain?.appendFields(to: &buffer)
         buffer.append(settings == nil ? 0 : settingsLayout.rawValue)
         guard let settings else { return }
-        // The fields have no room for the prefixes, which follow the text.
-        settings.withoutCacheAside.append(to: &buffer, as: settingsLayout)
+        // The fields have no room for lists, so what later cluster versions have added follows the text.
+        settings.limited(to: .second).append(to: &buffer, as: settingsLayout)
         buffer.appendInteger(syncMilliseconds)
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
@@ -235,13 +237,15 @@ package struct NodeReport: Hashable, Sendable {
 
     func appendText(to buffer: inout ByteBuffer) {
         buffer.appendShortText(blocked.cut(toBytes: Self.blockedBytesMax))
-        guard settingsLayout == .tagged, let cacheAside = settings?.cacheAside else { return }
-        var parts = cacheAside.isOn ? Self.partBits.cacheAside : 0
+        guard settingsLayout == .tagged, let settings else { return }
+        let isWhole = settings != settings.limited(to: .fourth)
+        var parts = isWhole ? Self.partBits.settings : settings.cacheAside.isOn ? Self.partBits.cacheAside : 0
         if diskTier != nil { parts |= Self.partBits.diskTier }
         if !relaying.isEmpty { parts |= Self.partBits.relaying }
         guard parts != 0 else { return }
         buffer.append(parts)
-        if cacheAside.isOn { cacheAside.append(to: &buffer) }
+        if isWhole { settings.append(to: &buffer, as: .tagged) }
+        if parts & Self.partBits.cacheAside != 0 { settings.cacheAside.append(to: &buffer) }
         diskTier?.append(to: &buffer)
         if !relaying.isEmpty { relaying.append(to: &buffer) }
     }
@@ -275,8 +279,9 @@ package struct NodeReport: Hashable, Sendable {
         blocked = try text.shortText()
         guard settingsLayout == .tagged, text.remaining > 0 else { return }
         let parts = try text.integer(UInt8.self)
-        let known = Self.partBits.cacheAside | Self.partBits.diskTier | Self.partBits.relaying
+        let known = Self.partBits.cacheAside | Self.partBits.diskTier | Self.partBits.settings | Self.partBits.relaying
         guard parts != 0, parts & ~known == 0 else { throw MalformedBytes() }
+        if parts & Self.partBits.settings != 0 { settings = try ClusterSettings(&text, as: .tagged) }
         if parts & Self.partBits.cacheAside != 0 { settings = settings?.with(try CacheAsideSettings(&text)) }
         if parts & Self.partBits.diskTier != 0 { diskTier = try DiskTierReport(&text) }
         if parts & Self.partBits.relaying != 0 { relaying = try RelayReport(&text) }

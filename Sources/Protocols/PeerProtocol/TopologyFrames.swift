@@ -72,6 +72,8 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var nodes: [Node] = []
     /// The cluster's settings, which are off before cluster version 3. They travel with `nodes`.
     package var cacheAside = CacheAsideSettings()
+    /// The keys that cache-aside leaves out. They travel with `cacheAside`; leave it empty for a program of cluster version 4.
+    package var sessions = SessionPrefixes.empty
     /// See `Topology.failoverMillisecondsMax`. It travels with `nodes`; peer protocol 16 neither sends nor reads it.
     package var failoverMillisecondsMax: UInt32?
     /// The slices that have changed, in order.
@@ -90,7 +92,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.appendInteger(UInt16(nodes.count))
         let width = owners.isEmpty && !routes.isEmpty ? 0 : ownerCount
         if clusterVersion >= .third {
-            buffer.append(cacheAside.isOn ? 1 : 0)
+            buffer.append(!cacheAside.isOn ? 0 : sessions.isEmpty ? 1 : 2)
             buffer.append(width > 0 ? 1 : 0)
         }
         if let failoverMillisecondsMax { buffer.appendInteger(failoverMillisecondsMax) }
@@ -101,7 +103,10 @@ package struct TopologyUpdate: Hashable, Sendable {
             for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
             buffer.append(node.readsReplicas ? 1 : 0)
         }
-        if clusterVersion >= .third, cacheAside.isOn { cacheAside.append(to: &buffer) }
+        if clusterVersion >= .third, cacheAside.isOn {
+            cacheAside.append(to: &buffer)
+            if !sessions.isEmpty { sessions.append(to: &buffer) }
+        }
         var next = 0
         for (index, route) in routes.enumerated() {
             buffer.appendVarint(UInt32(route.slice - next))
@@ -138,8 +143,9 @@ package struct TopologyUpdate: Hashable, Sendable {
                 )
             )
         }
-        if clusterVersion >= .third, try fields.integer(UInt8.self) != 0 {
+        if clusterVersion >= .third, case let lists = try fields.integer(UInt8.self), lists != 0 {
             cacheAside = try CacheAsideSettings(&reader)
+            if lists > 1 { sessions = try SessionPrefixes(&reader) }
         }
         var width = ownerCount
         if clusterVersion >= .third, try fields.integer(UInt8.self) == 0 { width = 0 }

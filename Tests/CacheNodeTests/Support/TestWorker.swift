@@ -99,7 +99,8 @@ final class TestWorker {
         epoch: UInt32 = 1,
         lacksQuorum: Bool = false,
         seesQuorum: Bool = true,
-        cacheAside: CacheAsideSettings = CacheAsideSettings()
+        cacheAside: CacheAsideSettings = CacheAsideSettings(),
+        sessions: SessionPrefixes = .empty
     ) -> Topology {
         Topology(
             version: version,
@@ -121,7 +122,8 @@ final class TestWorker {
             needsPrimaryResponses: needsPrimaryResponses,
             lacksQuorum: lacksQuorum,
             seesQuorum: seesQuorum,
-            cacheAside: cacheAside
+            cacheAside: cacheAside,
+            sessions: sessions
         )
     }
 
@@ -160,7 +162,12 @@ final class TestWorker {
     }
 
     /// The worker and its shards get the settings. With `primary`, that node serves every slice from now on.
-    func adopt(_ settings: CacheAsideSettings, epoch: UInt32 = 1, primary: PeerNumber? = nil) {
+    func adopt(
+        _ settings: CacheAsideSettings,
+        sessions: SessionPrefixes = .empty,
+        epoch: UInt32 = 1,
+        primary: PeerNumber? = nil
+    ) {
         if let primary { primaries = primaries.map { _ in primary } }
         version += 1
         let topology = Self.topology(
@@ -168,9 +175,10 @@ final class TestWorker {
             primaries,
             clusterVersion: clusterVersion,
             epoch: epoch,
-            cacheAside: settings
+            cacheAside: settings,
+            sessions: sessions
         )
-        shards.withEach { $0.adopt(topology.cacheAside, turn.context) }
+        shards.withEach { $0.adoptCacheAside(of: topology, turn.context) }
         plane.adopt(topology, &turn)
     }
 

@@ -77,6 +77,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     package var cacheAside: [CacheAsideReport]?
     /// By prefix; nil while none is observed.
     package var observations: [ObservationReport]?
+    /// The exceptions of cache-aside that a miss or write has matched here; nil from older nodes.
+    package var matchedExceptions: [String]?
     /// By name.
     @Reported package var peers: [Peer] = []
     /// Nil without a disk tier.

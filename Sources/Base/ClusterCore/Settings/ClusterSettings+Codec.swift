@@ -19,6 +19,9 @@ extension ClusterSettings {
         case casBits = 4
         /// Left out while it is off.
         case cacheAside = 5
+        /// These need cluster version 5, and are left out while they have their defaults.
+        case sessions = 6
+        case afterOutage = 7
     }
 
     /// In the fixed layout, this bit of the partition policy's byte stands for `hasShortUniques`.
@@ -28,6 +31,7 @@ extension ClusterSettings {
         // What a missing field means. These values are part of the format, even if a setting's default changes.
         var (replicas, partitionCode, fenceDelay, casBits): (UInt8, UInt8, UInt16, UInt8) = (1, 0, 600, 64)
         var cacheAside = CacheAsideSettings()
+        var (sessions, afterOutage) = (SessionPrefixes.standard, OutagePolicy.auto)
         switch layout {
         case .fixed:
             replicas = try reader.integer()
@@ -48,6 +52,8 @@ extension ClusterSettings {
                 case .fenceDelay: fenceDelay = try value.integer()
                 case .casBits: casBits = try value.integer()
                 case .cacheAside: cacheAside = try CacheAsideSettings(&value)
+                case .sessions: sessions = try SessionPrefixes(&value)
+                case .afterOutage: afterOutage = try OutagePolicy(&value)
                 }
                 guard value.remaining == 0 else { throw MalformedBytes() }
             }
@@ -63,6 +69,7 @@ extension ClusterSettings {
             hasShortUniques: casBits == 32
         )
         self = with(cacheAside)
+        (self.sessions, self.afterOutage) = (sessions, afterOutage)
     }
 
     package func append(to buffer: inout ByteBuffer, as layout: Layout) {
@@ -72,7 +79,7 @@ extension ClusterSettings {
             buffer.append(partitionCode | (hasShortUniques ? Self.shortUniquesBit : 0))
             buffer.appendInteger(UInt16(fenceDelayMilliseconds))
         case .tagged:
-            let tags = Tag.allCases.filter { $0 != .cacheAside || cacheAside.isOn }
+            let tags = Tag.allCases.filter(hasField)
             buffer.append(UInt8(tags.count))
             for tag in tags {
                 buffer.append(tag.rawValue)
@@ -84,8 +91,21 @@ extension ClusterSettings {
                 case .cacheAside:
                     buffer.appendInteger(UInt16(cacheAside.encodedBytes))
                     cacheAside.append(to: &buffer)
+                case .sessions:
+                    buffer.appendInteger(UInt16(sessions.encodedBytes))
+                    sessions.append(to: &buffer)
+                case .afterOutage: Self.appendValue(afterOutage.code, to: &buffer)
                 }
             }
+        }
+    }
+
+    private func hasField(_ tag: Tag) -> Bool {
+        switch tag {
+        case .replicas, .partition, .fenceDelay, .casBits: true
+        case .cacheAside: cacheAside.isOn
+        case .sessions: sessions != .standard
+        case .afterOutage: afterOutage != .auto
         }
     }
 

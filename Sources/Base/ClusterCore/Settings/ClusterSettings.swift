@@ -13,6 +13,9 @@ package struct ClusterSettings: Hashable, Sendable {
     package var hasShortUniques: Bool
     /// Normalized, and off before cluster version 3.
     package private(set) var cacheAside = CacheAsideSettings()
+    /// These two have their defaults and no effect before cluster version 5.
+    package var sessions = SessionPrefixes.standard
+    package var afterOutage = OutagePolicy.auto
 
     package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64, hasShortUniques: Bool = false) {
         precondition(
@@ -32,11 +35,20 @@ package struct ClusterSettings: Hashable, Sendable {
         return settings
     }
 
-    /// The settings that the fixed layout can hold.
     package var withoutCacheAside: ClusterSettings { with(CacheAsideSettings()) }
 
     /// The settings that a cluster of that version can follow.
     package func limited(to version: ClusterVersion) -> ClusterSettings {
-        version >= cacheAside.requiredVersion ? self : with(cacheAside.limited(to: version))
+        var settings = version >= cacheAside.requiredVersion ? self : with(cacheAside.limited(to: version))
+        if version < .fifth { (settings.sessions, settings.afterOutage) = (.standard, .auto) }
+        return settings
+    }
+
+    /// The settings for the entry that raises the cluster version. Members report the others that the new version allows
+    /// only afterwards, but these must not have their defaults meanwhile: an outage could remove sessions.
+    package func raised(from old: ClusterVersion, to new: ClusterVersion, by proposer: Self) -> ClusterSettings {
+        var settings = self
+        if old < .fifth { (settings.sessions, settings.afterOutage) = (proposer.sessions, proposer.afterOutage) }
+        return settings.limited(to: new)
     }
 }

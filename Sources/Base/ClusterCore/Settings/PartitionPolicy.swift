@@ -33,7 +33,11 @@ extension ClusterSettings {
 
     /// The settings as `name=value` words, for messages.
     package var text: String {
-        "replicas=\(replicas) partition=\(partition.rawValue) fence-delay=\(fenceDelayMilliseconds)ms"
-            + (hasShortUniques ? " cas-bits=32" : "") + (cacheAside.isOn ? " \(cacheAside.text)" : "")
+        var words = ["replicas=\(replicas) partition=\(partition.rawValue) fence-delay=\(fenceDelayMilliseconds)ms"]
+        if hasShortUniques { words.append("cas-bits=32") }
+        if cacheAside.isOn { words.append(cacheAside.text) }
+        if sessions != .standard { words.append("sessions.prefixes=\(sessions.prefixes.joined(separator: ","))") }
+        if afterOutage != .auto { words.append("after-outage=\(afterOutage.rawValue)") }
+        return words.joined(separator: " ")
     }
 }

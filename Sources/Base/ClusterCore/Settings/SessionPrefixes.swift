@@ -3,10 +3,11 @@
 /// A prefix matches at the start of a key or after any colon in it, because libraries put a namespace or a version
 /// in front. It matches in every tenant.
 package struct SessionPrefixes: Hashable, Sendable {
-    package static let prefixesMax = 64
-    package static let prefixBytesMax = 250
+    package static let prefixesMax = CacheAsideSettings.prefixesMax
+    package static let prefixBytesMax = CacheAsideSettings.prefixBytesMax
 
-    /// Rails' cache store, Django's `cache` backend, PHP's session handler, and Rack with Dalli.
+    /// Rails' cache store, Django's `cache` backend, PHP's session handler, and Rack with Dalli. The
+    /// cluster log leaves this list out, so another default needs a new cluster version.
     package static let standard = SessionPrefixes([
         "_session_id:", "django.contrib.sessions.cache", "memc.sess.", "rack:session:",
     ])

@@ -91,7 +91,9 @@ extension ControlPlane {
             same values on all nodes, then run 'henge reload' on each changed node
             """
         }
-        if isCacheAsideAwaitingUpgrade { condition.settingsWarnings.append(cacheAsideUpgradeWarning) }
+        if leaseUntil.nanoseconds > 0 {
+            condition.settingsWarnings += profiles.upgradeWarnings(for: configuration.clusterSettings)
+        }
         condition.strangers = membership.strangers(now: now.instant)
         if isCompressionAwaitingUpgrade {
             condition.settingsWarnings.append(

@@ -82,7 +82,8 @@ extension ControlPlane {
             own: Self.own,
             version: clusterVersion,
             replicas: replicas,
-            cacheAside: routes.cacheAside
+            cacheAside: routes.cacheAside,
+            sessions: routes.sessions
         )
         let numbers = routes.nodeGenerations.map { $0.node == log.id ? .none : peers.number(for: $0) }
         for (slice, route) in routes.routes.enumerated() {

@@ -16,9 +16,14 @@ package struct KeptRoutes: Hashable, Sendable {
     private(set) var routes: [Route] = []
     /// The cluster's. The successor needs them for its first request, and only voters have the log on disk.
     let cacheAside: CacheAsideSettings
+    let sessions: SessionPrefixes
+
+    /// Precedes `sessions`, which are left out if they are the default. No `CacheAsideSettings` begin with it.
+    private static let sessionsMark = UInt16.max
 
     init(_ table: SliceTable) {
         cacheAside = table.profile?.settings.cacheAside ?? CacheAsideSettings()
+        sessions = table.profile?.settings.sessions ?? .standard
         appliedIndex = table.appliedIndex
         var slots: [NodeSlot] = []
         routes.reserveCapacity(table.sliceCount)
@@ -45,6 +50,13 @@ package struct KeptRoutes: Hashable, Sendable {
         appliedIndex = try reader.integer()
         for _ in 0..<(try reader.integer(UInt16.self)) { nodeGenerations.append(try reader.nodeGeneration()) }
         for _ in 0..<Slice.count { routes.append(Route(primary: try reader.integer(), epoch: try reader.integer())) }
+        var afterMark = reader
+        if (try? afterMark.integer(UInt16.self)) == Self.sessionsMark {
+            sessions = try SessionPrefixes(&afterMark)
+            reader = afterMark
+        } else {
+            sessions = .standard
+        }
         cacheAside = reader.remaining > 0 ? try CacheAsideSettings(&reader) : CacheAsideSettings()
     }
 
@@ -55,6 +67,10 @@ package struct KeptRoutes: Hashable, Sendable {
         for route in routes {
             buffer.appendInteger(route.primary)
             buffer.appendInteger(route.epoch)
+        }
+        if sessions != .standard {
+            buffer.appendInteger(Self.sessionsMark)
+            sessions.append(to: &buffer)
         }
         if cacheAside.isOn { cacheAside.append(to: &buffer) }
     }

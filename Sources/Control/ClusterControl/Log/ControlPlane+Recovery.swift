@@ -120,7 +120,8 @@ extension ControlPlane {
         let supported = presentMembers.filter(\.record.isLiving).compactMap { supportedVersion($0.index) }
         let version = max(supported.reduce(configuration.bootstrapVersionMax, min), clusterVersion)
         let start =
-            version > .first ? (version, configuredSettings.limited(to: version), call.now.unixMilliseconds) : nil
+            version > .first
+            ? (version, configuration.clusterSettings.limited(to: version), call.now.unixMilliseconds) : nil
         if version > clusterVersion { setVersion(version, &call) }
         replaceLog(ClusterLog.founding([log.id], configuration.log, start: start), nil, &call)
     }

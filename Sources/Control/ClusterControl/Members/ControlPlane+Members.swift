@@ -220,9 +220,10 @@ extension ControlPlane {
             failoverMillisecondsMax: failoverMillisecondsMax
         )
         guard publisher.nextDeadline <= call.now.instant else { return }
-        let (version, replicas, before) = (clusterVersion, replicas, self.topology.cacheAside)
+        let (version, replicas, before) = (clusterVersion, replicas, (self.topology.cacheAside, self.topology.sessions))
+        let settings = profiles.settings
         // After a hot restart, the inherited settings hold until the log has caught up.
-        let cacheAside = publisher.keptIndex == nil ? profiles.settings.cacheAside : before
+        let (cacheAside, sessions) = publisher.keptIndex == nil ? (settings.cacheAside, settings.sessions) : before
         if version != self.topology.clusterVersion { call.send(.version(version)) }
         let topology = publisher.publish(
             peers: peers,
@@ -230,11 +231,12 @@ extension ControlPlane {
             clusterVersion: version,
             replicas: replicas,
             cacheAside: cacheAside,
+            sessions: sessions,
             isDeparting: lifecycle.isDeparting,
             now: call.now
         )
         // Shards that have no ring yet get the settings with the first.
-        if topology.cacheAside != before, !ring.members.isEmpty { call.send(.ring(topology)) }
+        if (topology.cacheAside, topology.sessions) != before, !ring.members.isEmpty { call.send(.ring(topology)) }
         call.effects.append(.publish(topology))
     }
 }

@@ -29,7 +29,13 @@ struct TopologyPublisher: Sendable {
     private var seesQuorum = true
     private var failoverMillisecondsMax: UInt64?
 
-    init(own: PeerNumber, version: ClusterVersion, replicas: Int, cacheAside: CacheAsideSettings = .init()) {
+    init(
+        own: PeerNumber,
+        version: ClusterVersion,
+        replicas: Int,
+        cacheAside: CacheAsideSettings = .init(),
+        sessions: SessionPrefixes = .empty
+    ) {
         topology = Topology(
             version: 0,
             own: own,
@@ -41,7 +47,8 @@ struct TopologyPublisher: Sendable {
             desired: Array(repeating: .none, count: Slice.count),
             clusterVersion: version,
             replicas: replicas,
-            cacheAside: cacheAside
+            cacheAside: cacheAside,
+            sessions: sessions
         )
     }
 
@@ -89,6 +96,7 @@ struct TopologyPublisher: Sendable {
         clusterVersion: ClusterVersion,
         replicas: Int,
         cacheAside: CacheAsideSettings = .init(),
+        sessions: SessionPrefixes = .empty,
         isDeparting: Bool = false,
         now: Now
     ) -> Topology {
@@ -118,7 +126,8 @@ struct TopologyPublisher: Sendable {
             lacksQuorum: lacksQuorum,
             seesQuorum: seesQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,
-            cacheAside: cacheAside
+            cacheAside: cacheAside,
+            sessions: sessions
         )
         isOutdated = false
         publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)

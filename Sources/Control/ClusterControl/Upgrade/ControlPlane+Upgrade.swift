@@ -16,36 +16,12 @@ extension ControlPlane {
     package var replicas: Int { Int(profiles.settings.replicas) }
     package var partition: PartitionPolicy { profiles.settings.partition }
 
-    /// What this node is configured with, which may differ from the cluster's settings.
-    var configuredSettings: ClusterSettings {
-        ClusterSettings(
-            replicas: configuration.changeable.replicas ?? configuration.replication.replicas,
-            partition: configuration.changeable.partition ?? configuration.replication.partition,
-            fenceDelayMilliseconds: configuration.changeable.fenceDelayMilliseconds
-                ?? configuration.replication.fenceDelayMilliseconds,
-            hasShortUniques: configuration.changeable.hasShortUniques
-        ).with(configuration.changeable.cacheAside)
-    }
-
-    /// The part of `configuredSettings` that the cluster version allows. Nodes report, compare and propose only this.
-    var ownSettings: ClusterSettings { configuredSettings.limited(to: clusterVersion) }
+    /// The part of this node's settings that the cluster version allows. Nodes report, compare and propose only this.
+    var ownSettings: ClusterSettings { configuration.clusterSettings.limited(to: clusterVersion) }
 
     /// Whether this node has cache-aside settings that need a newer cluster version.
     var isCacheAsideAwaitingUpgrade: Bool {
         clusterVersion < configuration.changeable.cacheAside.requiredVersion && leaseUntil.nanoseconds > 0
-    }
-
-    var cacheAsideUpgradeWarning: String {
-        let configured = configuration.changeable.cacheAside
-        let subject =
-            configured.requiredVersion < .fourth || clusterVersion < .third
-            ? "cache-aside is configured but off, because it needs"
-            : "cache-aside.hold-off, cache-aside.observe and the prefixes that cache-aside.except narrows are off, "
-                + "because they need"
-        return """
-            \(subject) cluster version \(configured.requiredVersion): upgrade all nodes and gateways, then run \
-            'henge upgrade finalize'
-            """
     }
 
     /// Off while the node may still return to release 0.4, which cannot read compressed items.
@@ -116,7 +92,8 @@ extension ControlPlane {
         guard let raise = profiles.lastRaise, raise.from >= .third,
             now.milliseconds(since: raise.at) < Self.staleReportMilliseconds
         else { return false }
-        return settings != profiles.settings && settings.limited(to: raise.from) == profiles.settings
+        return settings != profiles.settings
+            && settings.limited(to: raise.from) == profiles.settings.limited(to: raise.from)
     }
 
     /// Whether all members are up and have these settings.
@@ -257,8 +234,10 @@ extension ControlPlane {
         guard profiles.mayPropose(at: now) else { return }
         let profile: ClusterProfile
         if isFinalizationDue(from: version, now: now) {
-            profile = ClusterProfile(version: configuration.newestVersion, id: id, settings: profiles.settings)
-        } else if version == clusterVersion || !own.cacheAside.isOn, areAgreedAndNew(own) {
+            let newest = configuration.newestVersion
+            let settings = profiles.settings.raised(from: version, to: newest, by: configuration.clusterSettings)
+            profile = ClusterProfile(version: newest, id: id, settings: settings)
+        } else if version == clusterVersion || own == own.limited(to: .second), areAgreedAndNew(own) {
             // At the log's version: a pending upgrade does not hold back a change of settings.
             profile = ClusterProfile(version: version, id: id, settings: own)
         } else {

@@ -47,6 +47,25 @@ struct ProfileTracker: Sendable {
             + "\(condition)when all members have them"
     }
 
+    /// Warnings about the settings of this node that need a newer cluster version.
+    func upgradeWarnings(for configured: ClusterSettings) -> [String] {
+        var warnings: [String] = []
+        if case let needed = configured.cacheAside.requiredVersion, version < needed {
+            let subject =
+                needed < .fourth || version < .third
+                ? "cache-aside is configured but off, because it needs"
+                : "cache-aside.hold-off, cache-aside.observe and the prefixes that cache-aside.except narrows are off, "
+                    + "because they need"
+            warnings.append("\(subject) cluster version \(needed)")
+        }
+        if version < .fifth, configured.sessions != .standard || configured.afterOutage == .flush {
+            warnings.append(
+                "sessions.prefixes and cluster.after-outage have no effect yet, because they need cluster version 5"
+            )
+        }
+        return warnings.map { $0 + ": upgrade all nodes and gateways, then run 'henge upgrade finalize'" }
+    }
+
     /// Returns whether the wait has just begun.
     mutating func noteCacheAside(isAwaitingUpgrade: Bool) -> Bool {
         !exchange(&isCacheAsideAwaitingUpgrade, with: isAwaitingUpgrade) && isAwaitingUpgrade

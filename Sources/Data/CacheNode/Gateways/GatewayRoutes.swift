@@ -27,6 +27,7 @@ struct GatewayRoutes {
     private var ownerCount = 1
     private var clusterVersion = ClusterVersion.first
     private var cacheAside = CacheAsideSettings()
+    private var sessions = SessionPrefixes.empty
     private var failoverMillisecondsMax: UInt64?
 
     init(nodeGeneration: NodeGeneration, name: String, zone: String, clients: Topology.Clients) {
@@ -43,6 +44,7 @@ struct GatewayRoutes {
     mutating func apply(_ update: TopologyUpdate) {
         if update.nodes != nodes || update.ownerCount != ownerCount { changedSlices = nil }
         (nodes, clusterVersion, cacheAside) = (update.nodes, update.clusterVersion, update.cacheAside)
+        sessions = update.sessions
         failoverMillisecondsMax = update.failoverMillisecondsMax.map(UInt64.init)
         if ownerCount != update.ownerCount {
             ownerCount = update.ownerCount
@@ -88,7 +90,8 @@ struct GatewayRoutes {
             isCutOff: isCutOff,
             lacksQuorum: lacksQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,
-            cacheAside: cacheAside
+            cacheAside: cacheAside,
+            sessions: sessions
         )
         topology = new
         return new

@@ -40,7 +40,7 @@ struct RouteHistory: Sendable {
     /// Adds what has changed after a version; everything after version 0.
     func addChanges(since known: UInt64, to update: inout TopologyUpdate) {
         guard let topology else { return }
-        (update.nodes, update.cacheAside) = (nodes, topology.cacheAside)
+        (update.nodes, update.cacheAside, update.sessions) = (nodes, topology.cacheAside, topology.sessions)
         update.failoverMillisecondsMax = UInt32(clamping: topology.failoverMillisecondsMax)
         let width = ownersChangedIn > known || topology.clusterVersion < .third ? topology.ownerCount : 0
         for block in blocksChangedIn.indices where blocksChangedIn[block] > known {

@@ -61,6 +61,7 @@ package struct TopologyFeed: Sendable {
             if known != topology.version {
                 history.addChanges(since: known < topology.version ? known : 0, to: &update)
                 update.cacheAside = update.cacheAside.limited(to: supported)
+                if supported < .fifth { update.sessions = .empty }
             }
         }
         turn.send(to: .link(link)) { update.append(to: &$0) }

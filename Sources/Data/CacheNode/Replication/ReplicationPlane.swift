@@ -97,7 +97,7 @@ package struct ReplicationPlane: ~Copyable {
             ring = topology
             shards.withEach {
                 $0.follow(topology)
-                $0.adopt(topology.cacheAside, turn.context)
+                $0.adoptCacheAside(of: topology, turn.context)
             }
         case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }

@@ -56,11 +56,14 @@ struct RefillGuard: ~Copyable {
     var statistics: [String: CacheAsideCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
 
     /// Returns whether the covered keys have changed. `forget` must follow for all slices then.
-    mutating func adopt(_ settings: CacheAsideSettings) -> Bool {
-        let old = exchange(&self.settings, with: settings)
-        guard old.prefixes != settings.prefixes || old.exceptions != settings.exceptions else { return false }
+    mutating func adopt(_ topology: Topology) -> Bool {
+        let old = exchange(&settings, with: topology.cacheAside)
+        guard
+            old.prefixes != settings.prefixes || old.exceptions != settings.exceptions
+                || prefixes.sessions != topology.sessions
+        else { return false }
         let before = statistics
-        prefixes = KeyPrefixes(protectedBy: settings)
+        prefixes = KeyPrefixes(protectedBy: topology)
         counts = prefixes.names.map { before[$0] ?? CacheAsideCounts() }
         return true
     }
@@ -127,8 +130,8 @@ struct RefillGuard: ~Copyable {
         _ turn: inout Turn
     ) -> Bool {
         guard let prefix = prefixes.index(of: key.bytes) else {
-            // The coordinator has other settings for the moment.
-            return !frame.cacheAside.isWrite || Self.stop(&operation, rules)
+            // The coordinator has other settings for the moment, or is a gateway of release 0.5, which knows no sessions.
+            return !frame.cacheAside.isWrite || prefixes.sessions.matches(key.bytes) || Self.stop(&operation, rules)
         }
         let now = turn.context.monotonicMilliseconds
         counts[prefix].matches += 1

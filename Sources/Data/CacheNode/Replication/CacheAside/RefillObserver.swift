@@ -34,10 +34,10 @@ struct RefillObserver: ~Copyable {
     /// The counts by prefix.
     var statistics: [String: ObservedCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
 
-    mutating func adopt(_ settings: CacheAsideSettings) {
-        guard exchange(&self.settings, with: settings) != settings else { return }
+    mutating func adopt(_ settings: CacheAsideSettings, sessions: SessionPrefixes) {
+        guard exchange(&self.settings, with: settings) != settings || prefixes.sessions != sessions else { return }
         let before = statistics
-        prefixes = KeyPrefixes(settings.observed, except: settings.prefixes + settings.exceptions)
+        prefixes = KeyPrefixes(settings.observed, except: settings.prefixes + settings.exceptions, sessions: sessions)
         counts = prefixes.names.map { before[$0] ?? ObservedCounts() }
         misses.removeAll()
     }

@@ -9,6 +9,7 @@ struct ShardCacheAside: ~Copyable {
     private var refills: RefillGuard?
     /// Nil while no prefix is observed.
     private var observer: RefillObserver?
+    private(set) var exceptions = UnmatchedExceptions()
     /// See `ReplicationCommand.clockAhead`.
     var isClockAhead = false
 
@@ -27,20 +28,21 @@ struct ShardCacheAside: ~Copyable {
     }
 
     /// Creates, updates or frees the tables.
-    mutating func adopt(_ settings: CacheAsideSettings, _ core: borrowing ShardCore, _ context: Context) {
-        let (slices, memoryBytes) = (core.slices, core.store.configuration.memoryBytes)
+    mutating func adopt(_ topology: Topology, _ core: borrowing ShardCore, _ context: Context) {
+        let (settings, slices, memoryBytes) = (topology.cacheAside, core.slices, core.store.configuration.memoryBytes)
+        exceptions.adopt(settings.exceptions)
         if settings.observed.isEmpty {
             observer = nil
         } else if observer == nil {
             observer = RefillObserver(slices: slices, memoryBytes: memoryBytes)
         }
-        observer?.adopt(settings)
+        observer?.adopt(settings, sessions: topology.sessions)
         if !settings.isProtecting {
             refills = nil
         } else if refills == nil {
             refills = RefillGuard(slices: slices.count, memoryBytes: memoryBytes, rules: core.configuration.rules)
         }
-        guard refills?.adopt(settings) == true else { return }
+        guard refills?.adopt(topology) == true else { return }
         for slice in slices { beginService(core.slice(slice), core, context) }
     }
 
@@ -74,6 +76,7 @@ struct ShardCacheAside: ~Copyable {
         _ core: inout ShardCore,
         _ context: Context
     ) -> ReplyHead? {
+        if !exceptions.isEmpty { exceptions.note(frame.key) }
         observer?.noteMiss(frame, hash: hash, now: context.now.instant)
         return refills == nil ? nil : openMiss(frame, hash: hash, origin, &core, context)
     }
@@ -139,6 +142,7 @@ struct ShardCacheAside: ~Copyable {
     @inline(__always)
     mutating func didWrite(_ operation: Operation, of frame: RequestFrame, _ change: Change, now: Instant) {
         didFind(frame)
+        if !exceptions.isEmpty { exceptions.note(frame.key) }
         observer?.noteWrite(
             frame,
             hash: operation.hash,

@@ -25,8 +25,8 @@ extension ShardPlane {
         primary.resyncs.slots.totalMax = core.capabilities.pullsResyncs ? limits.pulled : limits.pushed
     }
 
-    package mutating func adopt(_ settings: CacheAsideSettings, _ context: Context) {
-        features.cacheAside.adopt(settings, core, context)
+    package mutating func adoptCacheAside(of topology: Topology, _ context: Context) {
+        features.cacheAside.adopt(topology, core, context)
     }
 
     /// Records how far the node has applied the log. The slices' views follow.

@@ -47,6 +47,13 @@ extension ShardTable {
     /// The counts of observe mode by prefix.
     package func observedCounts() -> [String: ObservedCounts] { sum { $0.features.cacheAside.observedCounts } }
 
+    /// The exceptions of cache-aside that a miss or write has matched, sorted.
+    package func matchedExceptions() -> [String] {
+        var matched: [String] = []
+        withEach { matched += $0.features.cacheAside.exceptions.matched }
+        return CacheAsideSettings.sorted(matched)
+    }
+
     private func sum<Sum: Counts>(_ counts: (inout ShardPlane) -> [String: Sum]) -> [String: Sum] {
         var sums: [String: Sum] = [:]
         withEach { shard in

@@ -32,7 +32,7 @@ struct DeleteKeeper {
     mutating func adopt(_ topology: Topology) {
         let isKnown = isSupported != nil || topology.primaries.contains { $0 != .none }
         if isKnown { isSupported = topology.clusterVersion >= .fourth }
-        prefixes = KeyPrefixes(protectedBy: topology.cacheAside)
+        prefixes = KeyPrefixes(protectedBy: topology)
     }
 
     /// Call it between reading requests and submitting them.

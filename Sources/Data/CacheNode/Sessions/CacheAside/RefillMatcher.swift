@@ -92,7 +92,7 @@ struct RefillMatcher: ~Copyable {
         // After a hot restart, a node has the settings from the start, and records its misses without routes too.
         let isStarting =
             !hasHadRoutes && misses.hasPredecessor
-            && !(isOn && prefixes == KeyPrefixes(protectedBy: topology.cacheAside))
+            && !(isOn && prefixes == KeyPrefixes(protectedBy: topology))
         if isStarting { misses.noteStart(now: now) }
         follow(topology)
         return isStarting && isOn && rules.doubtsAfterLostMisses ? prefixes : nil
@@ -104,7 +104,7 @@ struct RefillMatcher: ~Copyable {
         (isOn, windowMilliseconds) = (settings.isProtecting, settings.windowMilliseconds)
         allowsWaits = settings.waitMilliseconds > 0 && rules.readsAwaitRefills
         marksAddressMatches = topology.clusterVersion >= .fourth
-        let old = exchange(&prefixes, with: KeyPrefixes(protectedBy: settings))
+        let old = exchange(&prefixes, with: KeyPrefixes(protectedBy: topology))
         if old.names != prefixes.names || waitMilliseconds != settings.waitMilliseconds {
             budgets = Array(repeating: WaitBudget(), count: prefixes.names.count)
         }
