@@ -13,6 +13,7 @@ import skips
 import support
 from harness import load, namespaces, nodes
 from harness.checker import Checker
+from harness.cluster_watch import ClusterWatch, quarantines
 from harness.flood import flood
 from harness.full_cache import FullCache, Values
 from harness.generator import Generator
@@ -83,7 +84,11 @@ class ManyNodes(ClusterTest):
         self.report(running.counts, checker, "load")
         self.assertEqual((running.broken, last.errors), ([], 0))
         self.assert_true_to(checker, cluster)
-        self.assertNotIn("a sick node was quarantined", cluster.log_tail("n1", 100_000))
+        self.assertEqual(quarantines(cluster), [])
+        with ClusterWatch(cluster, interval=1).running() as watch:
+            for _ in range(5):
+                load.sweep(checker, addresses, keys)
+        self.assertEqual(watch.voter_changes(), 0, "the voters have come to rest")
 
     @support.long
     @support.quiet

@@ -13,7 +13,7 @@ from .bench_context import Bench
 from .bench_figures import Figure
 from .bench_servers import Henge
 from .checker import Checker
-from .cluster_watch import FENCED, ClusterWatch
+from .cluster_watch import FENCED, ClusterWatch, quarantines
 from .full_cache import MIXED, Census, FullCache, Survival, Values
 from .generator import Generator
 from .memory_watch import MIB, OVERHEAD_BYTES, MemoryWatch
@@ -42,15 +42,19 @@ class Observation:
     memory: MemoryWatch
     cluster: ClusterWatch
     light: Pace
+    quarantined: int = 0
 
     def figures(self, *, planned: bool = False, paused: str | None = None, failure: bool = False) -> list[Figure]:
         """A node that `paused` alone may be fenced. After that or another `failure`, requests may have to wait."""
         slowest = None if paused or failure else SLOWEST_MS
         p99 = PLANNED_P99_MS if planned else None
+        vote_changes = None if planned or paused or failure else 0
         over = (self.memory.peak_bytes - self.memory_bytes) / MIB
         return [
             Figure("peak resident memory over --memory, MiB", over, at_most=OVERHEAD_BYTES // MIB),
             Figure(f"{'other ' if paused else ''}nodes fenced", self.cluster.increase(FENCED, but=paused), at_most=0),
+            Figure("nodes quarantined", self.quarantined, at_most=0),
+            Figure("changes of the voters", self.cluster.voter_changes(), at_most=vote_changes),
             Figure("time with under-replicated slices, s", self.cluster.short_seconds(), 1),
             Figure("light client: slowest request, ms", self.light.figures["longest"], at_most=slowest),
             Figure("light client: 99th percentile, ms", self.light.figures["p99"], 1, at_most=p99),
@@ -104,8 +108,10 @@ class Trial:
         ):
             light.wait_started()
             checked.progress(20)
-            yield Observation(self.memory_bytes, memory, watch, light)
+            observation = Observation(self.memory_bytes, memory, watch, light)
+            yield observation
             self.settle()
+        observation.quarantined = len(quarantines(self.cluster))
         if checked.broken:
             raise checked.broken[0]
         load.sweep(self._checker, self.cluster.clients(), CHECKED_KEYS)
