@@ -195,6 +195,19 @@ package struct DataPlane: ~Copyable {
         session.storage.pointee.abandonment.noteStall(now: now)
     }
 
+    // MARK: - Operators' requests
+
+    /// Flushes the matching keys in the whole cluster. `finish` is called once, during this call or a later one.
+    package mutating func flush(
+        _ filter: FlushFilter,
+        _ turn: inout Turn,
+        finish: @escaping (PrefixFlushResult) -> Void
+    ) {
+        guard topology.clusterVersion >= .fifth else { return finish(.awaitsUpgrade) }
+        guard router.hasRoomForFlush else { return finish(.failed) }
+        router.flush(.administrator(finish), scope: .matching(filter), exptime: 0, &sessions.responder, &turn)
+    }
+
     // MARK: - Logins
 
     /// Opens the session of a new client connection.

@@ -192,6 +192,10 @@ package struct EntryFrame {
         case inquiry = 11
         /// The reply to a `pull`: a `ResyncPart`. From cluster version 2 on.
         case part = 13
+        /// A flush by prefix. The payload is a `FlushRule`. From cluster version 5 on, as is the next.
+        case flushPrefix = 14
+        /// Any number of `FlushRule`s that the replica may lack. It is no write.
+        case flushRules = 15
     }
 
     package var slice: Int

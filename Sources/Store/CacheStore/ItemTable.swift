@@ -20,6 +20,7 @@ struct ItemTable: ~Copyable {
     /// Recomputes a key's hash when only its record is known.
     let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64
     var rows: SliceRows
+    var flushRules: FlushRules
     var index: HashIndex
     var segments: SegmentTable
     var open: OpenSegments
@@ -50,6 +51,8 @@ struct ItemTable: ~Copyable {
         layout = pool.layout
         self.hash = hash
         rows = SliceRows(slices, image: image?.slices)
+        flushRules = FlushRules(slices, image: image?.flushRules ?? [])
+        rows.noteRules(upTo: flushRules.highestVersion)
         index = HashIndex(layout: pool.layout, slices: slices, pages: image?.pages ?? [], segments: segments)
         self.segments = segments
         open = OpenSegments(segmentCount: pool.evenShare)
@@ -101,7 +104,8 @@ struct ItemTable: ~Copyable {
             pages: index.image,
             shares: shares,
             stubs: stubs,
-            compression: compressor.image
+            compression: compressor.image,
+            flushRules: flushRules.image
         )
     }
 
@@ -158,9 +162,22 @@ struct ItemTable: ~Copyable {
     /// Whether an item is expired, or an item or tombstone flushed.
     @inline(__always)
     func isDead(_ record: Record, _ hash: UInt64, _ now: Now) -> Bool {
-        if rows.isFlushed(record.version, hash, now) { return true }
+        if rows.mayBeFlushed(record.version, now), isFlushed(record, hash, now) { return true }
         let expiry = record.expiry
         return expiry != 0 && now.unixSeconds >= expiry && record.kind == .item
+    }
+
+    /// The same for an item from another node. A delayed flush that is due must have been settled.
+    @inline(__always)
+    func isDead(_ item: ItemView, _ now: Now) -> Bool {
+        item.version <= rows[hash: item.hash].pointee.flushVersion || item.expiry != 0 && now.unixSeconds >= item.expiry
+            || flushRules.hides(item.key, version: item.version, hash: item.hash)
+    }
+
+    /// Whether a flush of the slice or by prefix has killed a record. The latter is unknown for a stub, and counts as no.
+    @inline(never)
+    func isFlushed(_ record: Record, _ hash: UInt64, _ now: Now) -> Bool {
+        record.version <= rows[hash: hash].pointee.flushVersion(now: now) || isHidden(record, hash)
     }
 
     /// An item, a tombstone or a stub.
@@ -294,7 +311,7 @@ struct ItemTable: ~Copyable {
     mutating func reap(_ slot: SlotPointer, _ hash: UInt64, _ now: Now) {
         let record = record(slot.pointee)
         if record.kind == .item {
-            if record.version <= rows[hash: hash].pointee.flushVersion(now: now) {
+            if isFlushed(record, hash, now) {
                 counters.flushed &+= 1
             } else {
                 counters.reclaimed &+= 1

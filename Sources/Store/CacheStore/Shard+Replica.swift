@@ -16,7 +16,7 @@ extension Shard {
         let row = items.rows[hash: item.hash]
         items.rows.settle(row, now: now)
         row.pointee.newest = max(row.pointee.newest, item.version)
-        let isDead = item.version <= row.pointee.flushVersion || item.expiry != 0 && now.unixSeconds >= item.expiry
+        let isDead = items.isDead(item, now)
         if !isDead, item.key.count <= StoreConfiguration.keyBytesMax, item.value.count <= configuration.itemBytesMax,
             mayHold(valueBytes: item.value.count), let value = item.value.whole
         {
@@ -51,7 +51,7 @@ extension Shard {
         items.rows.settle(row, now: now)
         row.pointee.newest = max(row.pointee.newest, item.version)
         guard let slot = items.locate(item.hash, item.key) else { return }
-        let isDead = item.version <= row.pointee.flushVersion || item.expiry != 0 && now.unixSeconds >= item.expiry
+        let isDead = items.isDead(item, now)
         let state = ItemState(
             version: item.version,
             unique: item.unique,

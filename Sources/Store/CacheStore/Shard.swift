@@ -182,7 +182,7 @@ public struct Shard: ~Copyable {
 
     @inline(never)
     private mutating func countDeadRead(_ record: Record, _ hash: UInt64, _ now: Now) {
-        if record.version <= items.rows[hash: hash].pointee.flushVersion(now: now) {
+        if items.isFlushed(record, hash, now) {
             items.counters.flushedReads &+= 1
         } else {
             items.counters.expiredReads &+= 1

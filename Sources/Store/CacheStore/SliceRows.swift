@@ -8,6 +8,8 @@ struct SliceRows {
     private var earliestFlush = UInt64.max
     /// The highest version that any slice was flushed to.
     private(set) var highestFlush: UInt64 = 0
+    /// The same, or the highest version of the shard's `FlushRules`. Newer items need no other check.
+    private var highestHidden: UInt64 = 0
     /// How many rows have `isSweepPending`.
     private(set) var sweepsPending = 0
     /// The position of the sweep: a slice by its index, and a cursor in it.
@@ -27,6 +29,7 @@ struct SliceRows {
             highestFlush = max(highestFlush, row.flushVersion)
             if row.isSweepPending { sweepsPending += 1 }
         }
+        highestHidden = highestFlush
     }
 
     func deallocate() { rows.deallocate() }
@@ -44,17 +47,20 @@ struct SliceRows {
 
     // MARK: Flushes
 
-    /// Reads the slice's row only if a flush may have killed that version.
+    /// Whether a flush of any kind may have killed that version. It reads no row.
     @inline(__always)
-    func isFlushed(_ version: UInt64, _ hash: UInt64, _ now: Now) -> Bool {
-        (version <= highestFlush || now.unixMilliseconds >= earliestFlush)
-            && version <= self[hash: hash].pointee.flushVersion(now: now)
+    func mayBeFlushed(_ version: UInt64, _ now: Now) -> Bool {
+        version <= highestHidden || now.unixMilliseconds >= earliestFlush
     }
+
+    /// Call it whenever `FlushRules.highestVersion` has changed.
+    mutating func noteRules(upTo version: UInt64) { highestHidden = max(highestFlush, version) }
 
     mutating func flush(_ row: UnsafeMutablePointer<SliceRow>, version: UInt64) {
         row.pointee.flushVersion = max(row.pointee.flushVersion, version)
         row.pointee.newest = max(row.pointee.newest, version)
         highestFlush = max(highestFlush, version)
+        highestHidden = max(highestHidden, version)
         if row.pointee.count == 0, row.pointee.tombstones == 0 { return }
         // The sweep must revisit the part of this slice that it has passed.
         if row == rows + sweepIndex { sweepCursor = 0 }

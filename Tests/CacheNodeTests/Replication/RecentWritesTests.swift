@@ -4,6 +4,9 @@ import Testing
 @testable import CacheNode
 
 @Suite struct RecentWritesTests {
+    /// Only flushes by prefix look at the bytes of a key.
+    private static var anyKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
+
     @Test(arguments: [4, 64, 4096], 1...5 as ClosedRange<UInt64>)
     func `no change is overlooked, and none is invented while the list is complete`(countMax: Int, seed: UInt64) {
         var random = Xoshiro256(seed: seed)
@@ -18,7 +21,13 @@ import Testing
             let isChanged = writes.contains {
                 $0.key == key && $0.time >= moment && (writer == 0 || $0.writer != writer)
             }
-            let answer = list.hasChanged(key, LocalSlice(offset: Int(key % 2)), since: moment, ignoring: writer)
+            let answer = list.hasChanged(
+                key,
+                key: Self.anyKey,
+                LocalSlice(offset: Int(key % 2)),
+                since: moment,
+                ignoring: writer
+            )
             #expect(answer == isChanged || (answer && writes.count > countMax), "seed \(seed)")
             list.note(key, by: writer, LocalSlice(offset: Int(key % 2)), now: now)
             writes.append((key, writer, now))
@@ -27,7 +36,9 @@ import Testing
 
     @Test func `a new primary knows nothing from before its start`() {
         var list = RecentWrites(slices: 1, countMax: 8)
-        func isChanged(since moment: UInt64) -> Bool { list.hasChanged(1, 0, since: moment, ignoring: 0) }
+        func isChanged(since moment: UInt64) -> Bool {
+            list.hasChanged(1, key: Self.anyKey, 0, since: moment, ignoring: 0)
+        }
         list.beginService(0, now: 100)
         #expect(isChanged(since: 100) && !isChanged(since: 101))
         list.endService(0)
@@ -47,7 +58,7 @@ import Testing
         }
         new.beginService(0, now: 50_010)
         func isChanged(_ key: UInt64, since moment: UInt64, ignoring writer: UInt32 = 0) -> Bool {
-            new.hasChanged(key, 0, since: moment, ignoring: writer)
+            new.hasChanged(key, key: Self.anyKey, 0, since: moment, ignoring: writer)
         }
         #expect(isChanged(1, since: 49_920) && !isChanged(1, since: 49_921))
         #expect(!isChanged(1, since: 49_500, ignoring: 7))

@@ -381,11 +381,11 @@ final class TestCluster {
         let origin = Origin(worker: 0, link: 0, id: requests)
         if verb == .flush {
             return change(index) {
-                let execution = $0.flush(slice, exptime: exptime, origin: origin, &$1)
+                let execution = $0.flush(slice, SliceFlush(exptime: exptime, tenant: nil, $1.now), origin: origin, &$1)
                 switch execution {
                 case .done: return .done(.done, [])
                 case .awaitsReplicas: return .pending
-                case .elsewhere: return .elsewhere(.none)
+                case .elsewhere, .awaitsSweep: return .elsewhere(.none)
                 }
             }
         }

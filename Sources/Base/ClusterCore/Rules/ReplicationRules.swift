@@ -167,6 +167,23 @@ package struct ReplicationRules: RuleSet {
     /// The key of an entry includes its tenant.
     package var separatesNearTenants = true
 
+    // MARK: Flushes by prefix
+
+    /// A replica applies the rule of a flush.
+    package var replicatesFlushRules = true
+    /// Each part of a resync is preceded by the slice's rules.
+    package var resyncsCarryFlushRules = true
+    /// Checkpoints and saved stores have the rules.
+    package var checkpointsFlushRules = true
+    /// A record from the disk is checked against the rules.
+    package var filtersDiskRecords = true
+    /// A rule stays until the sweep has read the keys of the items on disk.
+    package var sweepsDiskRecords = true
+    /// The flush invalidates the matching cache-aside keys.
+    package var prefixFlushesOutdateRefills = true
+    /// The flush counts as a change of the matching keys for abandoned writes.
+    package var prefixFlushesSupersedeWrites = true
+
     // MARK: Cache-aside
 
     /// A refill is not stored if its key was invalidated after its miss.

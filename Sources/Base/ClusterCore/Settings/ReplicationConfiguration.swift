@@ -55,6 +55,8 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var requestsKnownMax = 8192
     /// Hashes in one part of an inventory. At cluster version 1 there is one part, and a longer slice is sent whole.
     package var inventoryMax = 4096
+    /// The items that a node examines per second after a flush by prefix. An item on disk counts for 64 or more.
+    package var flushSweepItemsPerSecond: UInt64 = 1_600_000
     /// Only simulations and tests switch a rule off.
     package var rules: ReplicationRules = .all
     package var clusterRules: ClusterRules = .all

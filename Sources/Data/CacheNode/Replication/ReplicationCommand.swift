@@ -50,6 +50,9 @@ package enum ReplicationCommand: Sendable {
     case clockAhead(Bool)
     /// Entries of the log were applied. `slices` are those that changed, in order; nil stands for all.
     case table(SliceTable, slices: [Int]?, logNumber: Int)
+    /// Flush all slices by a rule of the log, also those that this node does not serve. Later writes get higher versions than
+    /// the rule. It may be repeated.
+    case flush(FlushRule)
     case leaseGained
     /// Hand off all slices.
     case stop

@@ -105,6 +105,7 @@ package struct ReplicationPlane: ~Copyable {
         case .clockAhead(let isAhead): shards.withEach { $0.features.cacheAside.isClockAhead = isAhead }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }
+        case .flush(let rule): shards.withEach { $0.flush(by: rule, &turn) }
         case .leaseGained: busyIntervalMilliseconds = Self.busyMilliseconds
         case .stop:
             isStopping = true

@@ -95,5 +95,7 @@ enum RequestEnding {
 enum SweepFailure: Error, Hashable {
     /// Some slices had no primary in time.
     case timedOut
+    /// Some slices had too many rules of earlier flushes by prefix.
+    case awaitsSweep
     case denied(Denial)
 }

@@ -30,6 +30,12 @@ struct Responder: ~Copyable, RouterDelegate {
         let format: ReplyFormat
     }
 
+    /// Who waits for a flush.
+    enum FlushRequester {
+        case client(OwedFlushReply)
+        case administrator((PrefixFlushResult) -> Void)
+    }
+
     /// The part of a key listing that a session waits for.
     struct OwedListingPart {
         let session: ClientSession
@@ -364,20 +370,28 @@ struct Responder: ~Copyable, RouterDelegate {
         return OwedFlushReply(session: session, place: session.reserve(for: format), format: format)
     }
 
-    mutating func finishFlush(_ owed: OwedFlushReply, _ failure: SweepFailure?) {
+    mutating func finishFlush(_ requester: FlushRequester, _ failure: SweepFailure?) {
+        switch requester {
+        case .client(let owed): reply(owed, failure)
+        case .administrator(let finish):
+            finish(failure == nil ? .done : failure == .awaitsSweep ? .awaitsSweep : .failed)
+        }
+        scheduler.resumeStarved()
+    }
+
+    private mutating func reply(_ owed: OwedFlushReply, _ failure: SweepFailure?) {
         owed.session.storage.pointee.order.endedFlush()
         if owed.place != nil, !owed.session.isGone { scheduler.equip(owed.session) }
         owed.session.fill(owed.place) { buffer in
             switch failure {
             case nil: owed.format.writeDone(to: &buffer)
-            case .timedOut: owed.format.write(.flushFailed, to: &buffer)
+            case .timedOut, .awaitsSweep: owed.format.write(.flushFailed, to: &buffer)
             case .denied(.key): owed.format.write(.gatewayDenied, to: &buffer)
             case .denied(.setting): owed.format.write(.flushNotAllowed, to: &buffer)
             }
         }
         budget.updateCharge(owed.session)
         scheduler.resume(owed.session)
-        scheduler.resumeStarved()
     }
 
     mutating func finishListing(_ owed: OwedListingPart, _ part: Result<ListingPart, SweepFailure>) {

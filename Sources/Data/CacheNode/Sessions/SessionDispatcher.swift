@@ -506,7 +506,7 @@ struct SessionDispatcher: ~Copyable {
             exptime = Int64(seconds)
         }
         let owed = responder.suspendFlush(format, of: session)
-        router.flush(owed, scope: scope, exptime: exptime, &responder, &turn)
+        router.flush(.client(owed), scope: scope, exptime: exptime, &responder, &turn)
     }
 
     /// A client flushes only its own tenant's items, or those without a tenant if it has none.

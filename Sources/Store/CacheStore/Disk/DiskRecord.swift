@@ -61,11 +61,15 @@ public struct DiskRecord {
     /// shows a fetch.
     var inheritedFrequency: UInt8 { start.load(fromByteOffset: 36, as: UInt8.self) & Self.inheritedBit == 0 ? 0 : 1 }
 
+    var key: UnsafeRawBufferPointer {
+        let access = start.loadUnaligned(fromByteOffset: 32, as: UInt32.self)
+        return UnsafeRawBufferPointer(start: start + Self.headerBytes, count: Int(access >> 24))
+    }
+
     /// The item, with the current metadata of its stub and slot.
     func view(_ stub: Stub.Fields, frequency: UInt8) -> ItemView {
         let access = start.loadUnaligned(fromByteOffset: 32, as: UInt32.self)
         let bits = start.load(fromByteOffset: 36, as: UInt8.self)
-        let key = UnsafeRawBufferPointer(start: start + Self.headerBytes, count: Int(access >> 24))
         let valueBytes = Int(start.loadUnaligned(fromByteOffset: 28, as: UInt32.self))
         var word = Record.bits(stub.alteration?.metaFlags ?? MetaFlags(rawValue: bits).intersection(.all))
         if bits & Self.fetchedBit != 0 || frequency > inheritedFrequency { word |= Record.fetchedBit }

@@ -15,9 +15,11 @@ extension Shard {
 
     public func isOnDisk(hash: UInt64, now: Now) -> Bool { liveStub(hash, now) != nil }
 
-    /// The item that a record was read for; nil if that has changed or left the disk since. It borrows the record's bytes.
+    /// The item that a record was read for; nil if that has changed or left the disk since, or was flushed; see
+    /// `removeIfFlushed`. It borrows the record's bytes.
     public func item(in record: DiskRecord, now: Now) -> ItemView? {
-        guard let slot = liveStub(record.item.hash, now), items.record(slot.pointee).version == record.item.version
+        guard let slot = liveStub(record.item.hash, now), items.record(slot.pointee).version == record.item.version,
+            !items.isHidden(record)
         else { return nil }
         return view(record, slot)
     }
@@ -62,6 +64,7 @@ extension Shard {
 
     /// Moves `item(in:)` to memory, as it is. Without room for it, it is evicted.
     public mutating func promote(_ record: DiskRecord, isRead: Bool = false, now: Now) {
+        removeIfFlushed(record)
         guard let item = item(in: record, now: now), let value = item.value.whole else { return }
         releaseLimbo()
         let content = Content(

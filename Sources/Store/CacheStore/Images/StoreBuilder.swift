@@ -7,9 +7,11 @@ struct StoreBuilder: ~Copyable {
 
     /// - Parameters:
     ///   - slices: the rows of all slices, with nothing in them.
+    ///   - flushRules: of all slices.
     ///   - memory: must keep its content when that is released.
     init(
         slices: [SliceRow],
+        flushRules: [FlushRulesImage.Entry] = [],
         in memory: any MemorySource,
         _ configuration: StoreConfiguration,
         shardCount: Int,
@@ -17,7 +19,9 @@ struct StoreBuilder: ~Copyable {
     ) {
         pool = SegmentPool(configuration, shardCount: shardCount, memory: memory)
         let ranges = (0..<shardCount).map { ($0 * Slice.count / shardCount)..<(($0 + 1) * Slice.count / shardCount) }
-        let empty = ranges.map { ShardImage(slices: Array(slices[$0]), segments: [], pages: [], shares: [:]) }
+        let empty = ranges.map {
+            ShardImage(slices: Array(slices[$0]), segments: [], pages: [], shares: [:], flushRules: flushRules)
+        }
         let image = StoreImage(of: pool, shards: empty)
         shards = .allocate(capacity: shardCount)
         for (number, range) in ranges.enumerated() {

@@ -69,7 +69,14 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
             (slices[slice].count, slices[slice].tombstones, slices[slice].bytes) = (0, 0, 0)
             slices[slice].isSweepPending = false
         }
-        store = StoreBuilder(slices: slices, in: memory, configuration, shardCount: shardCount, hash: hash)
+        store = StoreBuilder(
+            slices: slices,
+            flushRules: old.shards.flatMap(\.flushRules),
+            in: memory,
+            configuration,
+            shardCount: shardCount,
+            hash: hash
+        )
     }
 
     deinit { segment.deallocate() }

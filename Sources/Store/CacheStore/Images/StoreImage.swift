@@ -46,6 +46,37 @@ public struct ShardImage: Sendable {
     var shares: [UInt32: TenantShare]
     var stubs = StubCounts()
     var compression: CompressionImage?
+    var flushRules: [FlushRulesImage.Entry] = []
+
+    /// For the control of the rule `checkpointsFlushRules`.
+    package mutating func removeFlushRules() { flushRules = [] }
+
+    /// The optional fields. Release 0.5 refuses an image that has any, so they need cluster version 5.
+    private enum Field: UInt8 {
+        case flushRules = 1
+    }
+
+    /// Each field that is set, as its tag and a block.
+    fileprivate var optionalFields: [UInt8] {
+        var buffer = ByteBuffer()
+        func append(_ field: Field, _ body: (inout ByteBuffer) -> Void) {
+            buffer.append(field.rawValue)
+            buffer.appendBlock(body)
+        }
+        if !flushRules.isEmpty { append(.flushRules) { FlushRulesImage.append(flushRules, to: &$0) } }
+        return buffer.array()
+    }
+
+    fileprivate mutating func readOptionalFields(_ bytes: UnsafeRawBufferPointer) throws(MalformedBytes) {
+        var reader = ByteReader(bytes)
+        while reader.remaining > 0 {
+            guard let field = Field(rawValue: try reader.integer()) else { throw MalformedBytes() }
+            var content = ByteReader(try reader.block())
+            switch field {
+            case .flushRules: flushRules = try FlushRulesImage.read(&content)
+            }
+        }
+    }
 
     static func readShares(_ reader: inout ByteReader) throws(MalformedBytes) -> [UInt32: TenantShare] {
         var shares: [UInt32: TenantShare] = [:]
@@ -109,7 +140,10 @@ public struct StoreImage: Sendable {
         var shards: [ShardImage] = []
         for _ in 0..<layout.shardCount {
             var fields = ByteReader(try reader.block())
-            // An empty block in place of the slices announces compression.
+            // Two empty blocks in place of the slices announce optional fields, and a single one compression.
+            var ahead = fields
+            let optional = try ahead.block().count + ahead.block().count == 0 ? try ahead.block() : nil
+            if optional != nil { fields = ahead }
             let first = try fields.block()
             let compression = first.isEmpty ? try CompressionImage(fields.block()) : nil
             var shard = ShardImage(
@@ -119,6 +153,7 @@ public struct StoreImage: Sendable {
                 shares: try ShardImage.readShares(&fields),
                 compression: compression
             )
+            if let optional { try shard.readOptionalFields(optional) }
             var segments = ByteReader(try fields.block())
             while segments.remaining > 0 { shard.segments.append(try SegmentImage(&segments)) }
             if fields.remaining > 0 {
@@ -136,6 +171,9 @@ public struct StoreImage: Sendable {
         for number in [memoryBytes, capacity] { buffer.appendInteger(number) }
         for (number, shard) in shards.enumerated() {
             buffer.appendBlock { buffer in
+                if case let optional = shard.optionalFields, !optional.isEmpty {
+                    for block in [[], [], optional] { buffer.appendBlock { $0.append(block) } }
+                }
                 if let compression = shard.compression {
                     buffer.appendBlock { _ in }
                     buffer.appendBlock { compression.append(to: &$0) }

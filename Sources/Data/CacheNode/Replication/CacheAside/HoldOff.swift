@@ -4,7 +4,7 @@ import ClusterCore
 /// The time after an invalidation in which a value may be stale although no miss shows it. Such a value expires with it.
 struct HoldOff {
     /// An expiry time is up to a second after the end. The rest allows for corrections of the cluster time.
-    private static let roundingMilliseconds: UInt64 = 2000
+    static let roundingMilliseconds: UInt64 = 2000
 
     let milliseconds: UInt64
     let elapsedMilliseconds: UInt64

@@ -35,6 +35,8 @@ struct RefillGuard: ~Copyable {
     private var settings = CacheAsideSettings()
     private var prefixes = KeyPrefixes([])
     private var invalidations: Invalidations
+    /// Its moments are stamps of `invalidations`.
+    private var prefixFlushes = FlushTimes()
     private var notes: RefillNotes
     /// The counts of each prefix, in the order of `prefixes`.
     private var counts: [CacheAsideCounts] = []
@@ -80,7 +82,15 @@ struct RefillGuard: ~Copyable {
         invalidations.noteFlush(local, flushVersion: flushVersion, now: now)
     }
 
-    mutating func expire(now: UInt64) { notes.expire(now: now) }
+    mutating func noteFlush(_ filter: FlushFilter, now: UInt64) {
+        if rules.prefixFlushesOutdateRefills { prefixFlushes.note(filter, at: invalidations.stamp(now: now)) }
+    }
+
+    mutating func expire(now: UInt64) {
+        notes.expire(now: now)
+        let reach = settings.windowMilliseconds + settings.holdOffMilliseconds + HoldOff.roundingMilliseconds
+        prefixFlushes.forget(before: Self.stamp(reach, before: now))
+    }
 
     // MARK: - Reads
 
@@ -285,7 +295,7 @@ struct RefillGuard: ~Copyable {
     }
 
     private func lastInvalidation(_ key: Key) -> UInt64 {
-        invalidations.lastInvalidation(key.hash, key.local, tenant: key.tenant)
+        max(invalidations.lastInvalidation(key.hash, key.local, tenant: key.tenant), prefixFlushes.last(of: key.bytes))
     }
 
     private static func stamp(_ milliseconds: UInt64, before now: UInt64) -> UInt64 {
@@ -304,12 +314,17 @@ struct RefillGuard: ~Copyable {
         guard invalidations.isFromService(stamp, key.local) else {
             return rules.refillsNeedSameService ? .unknown : .no
         }
+        return isInvalidated(key, after: stamp)
+    }
+
+    private func isInvalidated(_ key: Key, after stamp: UInt64) -> Invalidations.Answer {
+        if prefixFlushes.last(of: key.bytes) > stamp { return .yes }
         return invalidations.isInvalidated(key.hash, key.local, tenant: key.tenant, after: stamp)
     }
 
     private func isInvalidatedInWindow(_ key: Key, now: UInt64) -> Invalidations.Answer {
         let stamp = Self.stamp(settings.windowMilliseconds, before: now)
-        let answer = invalidations.isInvalidated(key.hash, key.local, tenant: key.tenant, after: stamp)
+        let answer = isInvalidated(key, after: stamp)
         return answer == .no && !invalidations.isKnown(since: stamp, key.local) ? .unknown : answer
     }
 

@@ -21,6 +21,8 @@ struct RefillObserver: ~Copyable {
     private var misses: ObservedMisses
     private let firstSlice: Int
     private var lastFlushes: SliceColumn<Flush>
+    /// Its moments are the numbers of the next misses.
+    private var prefixFlushes = FlushTimes()
     /// The counts of each prefix, in the order of `prefixes`.
     private var counts: [ObservedCounts] = []
 
@@ -89,6 +91,8 @@ struct RefillObserver: ~Copyable {
         lastFlushes[LocalSlice(slice, first: firstSlice)] = Flush(end: misses.end, tenant: tenant)
     }
 
+    mutating func noteFlush(_ filter: FlushFilter) { prefixFlushes.note(filter, at: UInt64(misses.end)) }
+
     /// The number of the miss that a write refills: the newest one of the most likely kind.
     private func match(_ hash: UInt64, connection: UInt32) -> Int? {
         var best: (number: Int?, rank: Int) = (nil, 0)
@@ -110,7 +114,9 @@ struct RefillObserver: ~Copyable {
         let (prefix, flush) = (
             Int(refilled.prefix), lastFlushes[LocalSlice(Slice.index(of: refilled.hash), first: firstSlice)]
         )
-        let isFlushed = number < flush.end && (flush.tenant == nil || flush.tenant == StoredKey.tenant(of: frame.key))
+        let isFlushed =
+            (number < flush.end && (flush.tenant == nil || flush.tenant == StoredKey.tenant(of: frame.key)))
+            || prefixFlushes.contains(frame.key, since: UInt64(number + 1))
         let isOutdated = refilled.invalidations > 0 || isFlushed || refilled.state == .claimed
         if refilled.state == .claimed {
             // The key has had more writes than misses, so the write that was counted as this refill was an update.

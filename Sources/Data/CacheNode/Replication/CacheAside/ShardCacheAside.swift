@@ -158,6 +158,11 @@ struct ShardCacheAside: ~Copyable {
         refills?.noteFlush(slice.local, tenant: flush.tenant, flushVersion: version, now: context.monotonicMilliseconds)
     }
 
+    mutating func didFlush(_ filter: FlushFilter, _ context: Context) {
+        observer?.noteFlush(filter)
+        refills?.noteFlush(filter, now: context.monotonicMilliseconds)
+    }
+
     // MARK: - Bounds
 
     private static func key(

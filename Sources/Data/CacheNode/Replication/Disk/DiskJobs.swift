@@ -13,6 +13,8 @@ struct DiskJob {
         /// An item that another node's disk has lost.
         case repair(RepairFrame, from: PeerNumber)
         case listing
+        /// The keys that the `FlushSweep` needs.
+        case flushSweep
     }
 
     let purpose: Purpose
@@ -21,7 +23,7 @@ struct DiskJob {
 
 /// A shard's queue of `DiskJob`s.
 struct DiskJobs {
-    /// Further items that other nodes lack are not sent. Pulls and listings are limited by those who ask.
+    /// Further items that other nodes lack are not sent. Other jobs are limited by those who ask.
     private static let restoresMax = 256
 
     private var jobs: Deque<DiskJob> = []
@@ -39,7 +41,7 @@ struct DiskJobs {
             guard restores.count < Self.restoresMax else { return false }
             restores.append(job)
             return true
-        case .listing: break
+        case .listing, .flushSweep: break
         }
         jobs.append(job)
         return true
@@ -86,6 +88,10 @@ struct ListedRecords {
         }
         entries[item.hash] = nil
         return bytes
+    }
+
+    mutating func removeReady() {
+        if !entries.isEmpty { entries = entries.filter { if case .requested = $1.entry { true } else { false } } }
     }
 
     mutating func expire(now: Instant) {

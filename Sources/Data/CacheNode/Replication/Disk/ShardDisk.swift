@@ -27,6 +27,7 @@ struct ShardDisk {
     static func find(_ read: KeyRead, _ core: inout ShardCore, _ turn: borrowing Turn) -> Lookup<ItemView> {
         let (record, now) = (turn.diskRecord.flatMap { $0.item.hash == read.hash ? $0 : nil }, turn.now)
         if let record, !core.configuration.rules.repeatsPendingLookups { return .hit(Shard.item(asReadIn: record)) }
+        if let record { core.store.removeIfFlushed(record) }
         guard let record, let item = core.store.item(in: record, now: now) else {
             guard core.store.isOnDisk(hash: read.hash, now: now) else { return .miss }
             return core.store.lostItem(hash: read.hash, now: now) == nil ? .awaitsItem : .elsewhere
@@ -125,6 +126,9 @@ struct ShardDisk {
             listed.finish(item, bytes)
         }
     }
+
+    /// Has listings read their records again, because some of the items may have been flushed.
+    mutating func forgetListed() { listed.removeReady() }
 
     /// See `ListedRecords.take`.
     mutating func takeListed(_ item: ItemView) -> [UInt8]? { listed.take(item) }

@@ -26,7 +26,7 @@ enum LateWrite {
         // abandoned write may come at any time.
         let (local, deadline) = (core.local(ofKey: hash), frame.abandonableAt & ~RequestFrame.asksTimeBit)
         let moment = deadline &- min(deadline, context.pausedMilliseconds)
-        if deadline != 0, recentWrites.hasChanged(hash, local, since: moment, ignoring: frame.writer),
+        if deadline != 0, recentWrites.hasChanged(hash, key: frame.key, local, since: moment, ignoring: frame.writer),
             frame.verb != .discard,
             core.states.level(local) != .none, core.configuration.rules.refusesOvertakenWrites
         {
@@ -85,6 +85,7 @@ enum LateWrite {
         if (isDue ? row.flushAt : row.flushVersion >> 16) + age >= context.now.unixMilliseconds { return true }
         return recentWrites.hasChanged(
             hash,
+            key: frame.key,
             core.local(ofKey: hash),
             since: now - min(now, age),
             ignoring: frame.writer

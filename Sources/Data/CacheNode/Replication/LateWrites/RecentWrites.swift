@@ -36,6 +36,7 @@ struct RecentWrites: ~Copyable {
     private var unknownUntil: SliceColumn<UInt64>
     /// For each slice, whether no other node can have served it since `unknownUntil`.
     private var isComplete: SliceColumn<Bool>
+    private var flushes = FlushTimes()
     /// The latest time of an entry that the ring has overwritten.
     private var overwrittenUntil: UInt64 = 0
     /// The latest time in the list. With it, a write that arrives in time needs no search.
@@ -83,6 +84,12 @@ struct RecentWrites: ~Copyable {
         (newest[local], unknownUntil[local]) = (0, latest)
     }
 
+    /// Records that the matching keys may have changed, in any slice.
+    mutating func noteFlush(_ filter: FlushFilter, now: UInt64) {
+        latest = max(latest, now)
+        flushes.note(filter, at: latest)
+    }
+
     /// Another node may serve the slice from now on.
     mutating func endService(_ local: LocalSlice) { isComplete[local] = false }
 
@@ -96,8 +103,16 @@ struct RecentWrites: ~Copyable {
 
     /// Whether the key may have changed at `moment` or later. Writes of `writer` do not count, unless that is 0.
     @inline(__always)
-    func hasChanged(_ hash: UInt64, _ local: LocalSlice, since moment: UInt64, ignoring writer: UInt32) -> Bool {
-        latest >= moment && search(UInt32(truncatingIfNeeded: hash), local, since: moment, ignoring: writer)
+    func hasChanged(
+        _ hash: UInt64,
+        key: UnsafeRawBufferPointer,
+        _ local: LocalSlice,
+        since moment: UInt64,
+        ignoring writer: UInt32
+    ) -> Bool {
+        latest >= moment
+            && (search(UInt32(truncatingIfNeeded: hash), local, since: moment, ignoring: writer)
+                || flushes.contains(key, since: moment))
     }
 
     @inline(never)
@@ -128,12 +143,13 @@ struct RecentWrites: ~Copyable {
 
     // MARK: - For the next primary
 
-    /// Encodes the list of a slice that this node has served until now. Times are sent as ages.
+    /// Encodes the list of a slice that this node has served until now. Times are sent as ages. A flush by prefix is passed on
+    /// as a change of all keys.
     func append(_ local: LocalSlice, to buffer: inout ByteBuffer, now: UInt64) {
         let now = max(now, latest)
         var list: [Entry] = []
         let unknown = walk(local, backTo: now - min(now, Self.passedMilliseconds)) { list.append($0) }
-        buffer.appendInteger(UInt32(clamping: now - unknown))
+        buffer.appendInteger(UInt32(clamping: now - max(unknown, flushes.latest)))
         buffer.appendInteger(UInt16(list.count))
         for entry in list.reversed() {
             for field in [entry.key, entry.writer, UInt32(now - time(of: entry))] { buffer.appendInteger(field) }

@@ -204,8 +204,16 @@ struct PrimarySide: ~Copyable {
         let level = core.states.level(slice.local)
         if level == .reads { slice.noteDeferredWrite() }
         guard level == .alone || level == .replicated, turn.mayServe, replies.hasRoom else { return false }
+        if flush.filter != nil {
+            // The filter makes these entries much longer than those of other flushes.
+            let limit = 2 * core.configuration.buffers.entryBacklogBytes
+            let isCongested = slice.state.streams.all.contains {
+                $0.isFlowing && turn.isCongested($0.peer, limit: limit)
+            }
+            guard core.capabilities.flushesByPrefix, !isCongested else { return false }
+        }
         turn.usedLease = true
-        if flush.exptime == 0, flush.tenant == nil { flushRequestedAt = turn.now.instant }
+        if flush.exptime == 0, flush.tenant == nil, flush.filter == nil { flushRequestedAt = turn.now.instant }
         return true
     }
 
@@ -229,7 +237,10 @@ struct PrimarySide: ~Copyable {
         // much. Writes before the deadline stay below it, and the flush raises the slice's versions above it.
         let lead = max(version >> 16, now.unixMilliseconds) - now.unixMilliseconds
         let due = flush.deadline.map { $0 + lead }
-        if let tenant = flush.tenant {
+        let rule = flush.filter.map { FlushRule(filter: $0, version: version) }
+        if let rule {
+            core.store.flushNow(slice.number, by: rule)
+        } else if let tenant = flush.tenant {
             core.store.flushNow(slice.number, tenant: tenant, version: version)
         } else if let due, let deadline = flush.deadline {
             core.store.scheduleFlush(slice: slice.number, atUnixMilliseconds: due, deadline: deadline)
@@ -239,6 +250,10 @@ struct PrimarySide: ~Copyable {
         }
         guard core.states.level(slice.local) == .replicated else { return .done }
         let isAwaited = StreamedWrite(hash: 0, version: due ?? version).send(slice, &core, &turn) { store, buffer in
+            if let rule {
+                rule.append(to: &buffer)
+                return .flushPrefix
+            }
             buffer.appendInteger(due ?? version)
             if let deadline = flush.deadline {
                 buffer.appendInteger(deadline)

@@ -7,12 +7,16 @@ struct SliceFlush {
     let exptime: Int64
     /// Nil for all items.
     let tenant: UInt32?
+    /// Set for a flush by prefix, which has no `tenant` of its own and no delay.
+    let filter: FlushFilter?
     /// The Unix milliseconds at which a delayed flush takes effect. Nil for a tenant, or for a time in the past.
     let deadline: UInt64?
 
     init(exptime: Int64, tenant: UInt32?, _ now: Now) {
-        (self.exptime, self.tenant) = (exptime, tenant)
+        (self.exptime, self.tenant, filter) = (exptime, tenant, nil)
         let expiry = Exptime.absoluteSeconds(exptime, now: now.unixSeconds)
         deadline = if tenant == nil, case .at(let seconds) = expiry { UInt64(seconds) * 1000 } else { nil }
     }
+
+    init(_ filter: FlushFilter) { (exptime, tenant, self.filter, deadline) = (0, nil, filter, nil) }
 }

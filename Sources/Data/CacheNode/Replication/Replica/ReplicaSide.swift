@@ -258,10 +258,11 @@ struct ReplicaSide: ~Copyable {
     ) throws(MalformedBytes) {
         var reader = ByteReader(entry.payload)
         switch entry.kind {
-        case .stored, .removed, .altered, .flush, .flushTenant, .flushAt:
+        case .stored, .removed, .altered, .flush, .flushTenant, .flushAt, .flushPrefix:
             let (hash, version) = try Self.applyWrite(entry.kind, &reader, slice, &core, turn.now)
             slice.countReplicatedWrite(hash: hash, version: version, isTentative: entry.isTentative)
         case .snapshot: try ResyncPuller.applyBatch(&reader, slice, &core, turn.now)
+        case .flushRules: try ShardFlushes.apply(&reader, to: slice, &core)
         case .part: try resyncs.applyPart(&reader, slice, &core, turn.now)
         case .snapshotEnd: try resyncs.finish(entry, &reader, slice, &core, turn.now)
         case .handOff:
@@ -326,6 +327,10 @@ struct ReplicaSide: ~Copyable {
             let version = try reader.version()
             core.store.flushNow(number, tenant: try reader.integer(), version: version)
             return (0, version)
+        case .flushPrefix:
+            let rule = try FlushRule(&reader)
+            if core.configuration.rules.replicatesFlushRules { core.store.flushNow(number, by: rule) }
+            return (0, rule.version)
         case .flushAt:
             let due = try reader.integer(UInt64.self)
             let deadline = try reader.integer(UInt64.self)
@@ -336,7 +341,8 @@ struct ReplicaSide: ~Copyable {
             }
             core.store.scheduleFlush(slice: number, atUnixMilliseconds: due, deadline: deadline)
             return (0, due)
-        case .snapshot, .part, .snapshotEnd, .handOff, .dismiss, .inquiry: preconditionFailure("\(kind) is no write")
+        case .snapshot, .part, .snapshotEnd, .handOff, .dismiss, .inquiry, .flushRules:
+            preconditionFailure("\(kind) is no write")
         }
     }
 

@@ -85,6 +85,10 @@ struct ResyncServer {
                 return false
             }
         }
+        // The part confirms items on disk without their keys. By the end of the resync, their rule may be gone here.
+        if request.comparison == nil, core.configuration.rules.resyncsCarryFlushRules {
+            ShardFlushes.send(core.store.flushRules[slice.number], of: slice, on: index, &turn)
+        }
         let start = turn.bytes.count
         var result: PartWriter.Result = ([], 0)
         var reads: [UInt64] = []

@@ -25,6 +25,8 @@ enum FlushExecution {
     case awaitsReplicas
     /// This node does not serve the slice now, or too many writes wait.
     case elsewhere
+    /// The slice has too many `FlushRules` for another one.
+    case awaitsSweep
 }
 
 extension RequestFrame {

@@ -45,6 +45,12 @@ extension Shard {
         row(slice).pointee.floor = max(row(slice).pointee.floor, version)
     }
 
+    /// Flushes by prefix, as a write of the slice.
+    mutating func flushNow(_ slice: Int, by rule: FlushRule) {
+        flush(slice: slice, by: rule)
+        row(slice).pointee.newest = max(row(slice).pointee.newest, rule.version)
+    }
+
     /// Keeps the remaining delay of every delayed flush when the cluster time is set back.
     mutating func moveFlushDeadlines(backByMilliseconds milliseconds: UInt64) {
         for slice in slices {

@@ -23,6 +23,8 @@ struct ShardCapabilities {
     var usesDisk: Bool { version >= .third }
     /// Replicas compare their items when a stream starts.
     var comparesDigests: Bool { version >= .fourth && rules.comparesDigests }
+    /// Slices may have `FlushRules`.
+    var flushesByPrefix: Bool { version >= .fifth }
     /// A node fetches an item that its disk has lost from another node.
     var repairsLostItems: Bool { version >= .fourth && rules.repairsLostItems }
 }

@@ -45,6 +45,10 @@ package struct ShardCounters: Counts {
     /// Another node's evictions that this node repeated, and those that it answered with the item.
     package var evictionsFollowed: UInt64 = 0
     package var evictionsOverruled: UInt64 = 0
+    /// Attempts to flush a slice by prefix that were refused because it had too many rules.
+    package var flushRuleRefusals: UInt64 = 0
+    /// Records that were read from the disk to compare their keys with those rules.
+    package var flushSweepReads: UInt64 = 0
     /// How often a slice was given a new view, sampled for writes or asked for its next step.
     package var visitedSlices: UInt64 = 0
     /// Value bytes that were not sent because a gateway's near cache had them.

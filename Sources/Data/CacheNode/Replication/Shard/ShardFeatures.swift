@@ -23,6 +23,7 @@ struct ShardFeatures: ~Copyable {
     var cacheAside = ShardCacheAside()
     var recentWrites: RecentWrites
     var disk = ShardDisk()
+    var flushes = ShardFlushes()
     var sampling = ShardSampling()
     var hints: AccessReports
     var evictions = SharedEvictions()
@@ -123,9 +124,19 @@ struct ShardFeatures: ~Copyable {
         _ core: borrowing ShardCore,
         _ context: Context
     ) {
+        if let filter = flush.filter { return didFlush(filter, core, context) }
         recentWrites.noteAll(slice.local, now: context.monotonicMilliseconds)
         cacheAside.didFlush(slice, flush, core, context)
         if !isRepeated { sampling.didFlush(flush) }
+    }
+
+    /// Called after any of the shard's slices were flushed by prefix. Only the matching keys have changed.
+    mutating func didFlush(_ filter: FlushFilter, _ core: borrowing ShardCore, _ context: Context) {
+        if core.configuration.rules.prefixFlushesSupersedeWrites {
+            recentWrites.noteFlush(filter, now: context.monotonicMilliseconds)
+        }
+        cacheAside.didFlush(filter, context)
+        if core.hasDisk { disk.forgetListed() }
     }
 
     // MARK: - Time

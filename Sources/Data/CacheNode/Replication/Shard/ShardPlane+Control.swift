@@ -36,6 +36,12 @@ extension ShardPlane {
         core.noteApplied(AppliedLog.Position(index: index, logNumber: logNumber), below: boundary)
     }
 
+    /// See `ReplicationCommand.flush`.
+    package mutating func flush(by rule: FlushRule, _ turn: inout Turn) {
+        ShardFlushes.applyToAllSlices(rule, &core, &turn)
+        features.didFlush(rule.filter, core, turn.context)
+    }
+
     /// Begins to hand off all slices, and accepts no new ones.
     package mutating func stop() {
         core.placement.stop()
@@ -54,7 +60,9 @@ extension ShardPlane {
     /// - Parameter spare: an empty store, which is exchanged for the shard's. Unmapping takes long, so the caller destroys
     ///   that one after it has released the lock.
     mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> (image: ShardImage, part: [UInt8]) {
-        let (part, image) = (ShardCheckpoint.encode(core, features.recentWrites, turn.context), core.store.image)
+        let part = ShardCheckpoint.encode(core, features.recentWrites, turn.context)
+        var image = core.store.image
+        if !core.configuration.rules.checkpointsFlushRules { image.removeFlushRules() }
         if core.configuration.clusterRules.checkpointEndsService {
             swap(&core.store, &spare)
             forgetSlices(&turn)

@@ -84,6 +84,8 @@ extension ShardPlane {
         _ turn: inout Turn
     ) -> FailoverAnswer {
         var check = received
+        // The replicas compare the version of the removal, not that of the stub.
+        if let record = turn.diskRecord, record.item.hash == hash { core.store.removeIfFlushed(record) }
         if let answer = replica.failover.prepare(frame, hash: hash, &check, core, turn.context) { return answer }
         let read = KeyRead(frame, hash: hash, slice: Slice.index(of: hash))
         let authority = ReadAuthority.failover(isConfirmed: replica.failover.isConfirmed(check))

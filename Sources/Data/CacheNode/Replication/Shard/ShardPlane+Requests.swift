@@ -110,18 +110,15 @@ extension ShardPlane {
         LateWrite.find(frame, hash: hash, features.recentWrites, core, context)
     }
 
-    /// Flushes a slice, immediately or at `exptime`. A tenant's items are always flushed immediately. A pending flush
-    /// completes with the status `done`.
-    mutating func flush(
-        _ number: Int,
-        exptime: Int64,
-        tenant: UInt32? = nil,
-        origin: Origin,
-        _ turn: inout Turn
-    ) -> FlushExecution {
-        let (slice, flush) = (core.slice(number), SliceFlush(exptime: exptime, tenant: tenant, turn.now))
+    /// Flushes a slice. A pending flush completes with the status `done`.
+    mutating func flush(_ number: Int, _ flush: SliceFlush, origin: Origin, _ turn: inout Turn) -> FlushExecution {
+        let slice = core.slice(number)
         guard primary.admit(flush, slice, core, &turn) else { return .elsewhere }
-        let isRepeated = exptime == 0 && primary.isFlushedEverywhere(slice, core)
+        if let filter = flush.filter, !core.store.flushRules.admits(filter, in: number) {
+            core.counters.flushRuleRefusals += 1
+            return .awaitsSweep
+        }
+        let isRepeated = flush.exptime == 0 && primary.isFlushedEverywhere(slice, core)
         let execution = isRepeated ? .done : primary.flush(slice, flush, origin, &core, &turn)
         features.didFlush(slice, flush, isRepeated: isRepeated, core, turn.context)
         return execution

@@ -191,6 +191,7 @@ extension ShardPlane {
     mutating func finish(_ job: DiskJob, _ batch: DiskBatch, _ turn: inout Turn) {
         let now = turn.now
         for item in batch.unreadable { discard(unreadable: item, now: now) }
+        for item in job.items { if let record = batch[item.hash] { core.store.removeIfFlushed(record) } }
         switch job.purpose {
         case .pull(let number, let stream, let peer, let request):
             let slice = core.slice(number)
@@ -210,6 +211,7 @@ extension ShardPlane {
             for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: now) }
             features.disk.receive(frame, from: peer, records: batch, &core, &turn)
         case .listing: features.disk.finishListing(job.items, batch, core, now)
+        case .flushSweep: features.flushes.confirm(batch, &core, now: now.instant)
         }
     }
 }

@@ -86,6 +86,7 @@ package struct ShardPlane: ~Copyable {
     mutating func continueTick(_ pass: inout SliceSchedule.Pass, _ turn: inout Turn) -> Bool {
         for _ in 0..<Self.slicesPerStep {
             guard let slice = core.nextSlice(of: &pass, mayResync: primary.resyncs.hasRoom(core)) else {
+                if features.flushes.advance(&features.disk, &core, now: turn.now.instant) { return true }
                 finishTick(&turn)
                 return false
             }
@@ -123,6 +124,6 @@ package struct ShardPlane: ~Copyable {
     /// Whether the timer tick has only housekeeping to do.
     package var isQuiet: Bool {
         primary.replies.waiting.isEmpty && core.schedule.isIdle && core.drops.isEmpty && replica.resyncs.pulls.isIdle
-            && features.disk.repairs.isIdle
+            && features.disk.repairs.isIdle && core.store.flushRules.isEmpty
     }
 }

@@ -12,7 +12,8 @@ import PeerProtocol
 //        ▲                        │ lost, refused
 //        └────────────────────────┘
 //
-// A full flush only records a version. A tenant's flush has to visit every item, so it runs incrementally.
+// A full flush only records a version. A tenant's flush has to visit every item, so it runs incrementally. A flush
+// by prefix records a rule, and waits while a slice has too many of those.
 
 /// One flush, asked for by a client, or by another node for the slices that this one serves.
 private struct Flush<Tag> {
@@ -42,6 +43,12 @@ private struct Flush<Tag> {
     /// The items that a tenant's flush visits per event-loop iteration. Each blocks the worker for about 50 ns.
     static var itemsPerTurnMax: Int { 4096 }
 
+    /// For how many items a slice counts in a flush by prefix, besides one for every 8 bytes of its filter.
+    static var itemsPerRule: Int { 32 }
+    /// The delay before `missing` slices are retried, and the same while they wait for a sweep.
+    static var retryMilliseconds: UInt64 { 5 }
+    static var sweepRetryMilliseconds: UInt64 { 100 }
+
     let number: UInt64
     let requester: Requester
     let scope: FlushScope
@@ -55,11 +62,19 @@ private struct Flush<Tag> {
     var inquiries: [Inquiry] = []
     /// The slices that another node has requested and that are not processed yet, in reverse order.
     var queue: [SliceEpoch] = []
+    /// Whether a slice has had too many rules for it.
+    var hasAwaitedSweep = false
 
     /// The bits that the ids of all its requests share.
     var mark: UInt64 { RequestFrame.flushBit | number << Self.partBits }
 
     var isSettled: Bool { missingCount == 0 && hereCount == 0 && inquiries.isEmpty && queue.isEmpty }
+
+    /// When it has to be looked at again, unless work is left for the next iteration.
+    func nextStep(after now: Instant) -> Instant {
+        guard missingCount > 0 else { return deadline }
+        return now.advanced(byMilliseconds: hasAwaitedSweep ? Self.sweepRetryMilliseconds : Self.retryMilliseconds)
+    }
 
     mutating func change(_ slice: Int, to progress: Progress) {
         if slices[slice] == .missing { missingCount -= 1 }
@@ -108,16 +123,19 @@ private struct Flush<Tag> {
         var looked = 0
         let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
-            let tenant = scope.tenant(in: shard)
-            if tenant != nil { looked = shard.itemCount(of: slice) }
-            return shard.flush(slice, exptime: exptime, tenant: tenant, origin: origin, &turn)
+            let flush = scope.flush(in: shard, exptime: exptime, turn.now)
+            if flush.tenant != nil { looked = shard.itemCount(of: slice) }
+            return shard.flush(slice, flush, origin: origin, &turn)
         }
         switch execution {
         case .done: change(slice, to: .flushed)
         case .awaitsReplicas: change(slice, to: .here)
-        case .elsewhere: break
+        case .elsewhere: return 0
+        case .awaitsSweep:
+            hasAwaitedSweep = true
+            return 0
         }
-        return looked
+        return scope.filter.map { Self.itemsPerRule + $0.encodedBytes / 8 } ?? looked
     }
 
     /// Ends an inquiry, and marks the slices that it has not flushed as `missing` again.
@@ -135,8 +153,6 @@ struct FlushCoordinator<Tag>: ~Copyable {
 
     /// How many flushes a worker has under way, at most; others wait. Each takes 16 KiB.
     static var flushesMax: Int { 64 }
-    /// The delay before `missing` slices are retried.
-    private static var retryMilliseconds: UInt64 { 5 }
 
     private let worker: UInt16
     private let shards: LocalShards?
@@ -188,14 +204,15 @@ struct FlushCoordinator<Tag>: ~Copyable {
         _ turn: inout Turn,
         finish: Finish
     ) {
-        guard hasRoom, let list = try? FlushList(frame.value) else {
+        var value = ByteReader(frame.value)
+        guard hasRoom, let scope = try? FlushScope(frame, value: &value), let list = try? FlushList(value.rest()) else {
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, reply: .busy).append(to: &$0) }
             return
         }
         var flush = newFlush(
             .node(link: link, id: frame.id),
             exptime: frame.exptime,
-            scope: FlushScope(frame),
+            scope: scope,
             missing: 0,
             turn.context
         )
@@ -242,12 +259,8 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 Self.answer(flushes.remove(at: index), &turn, finish)
                 continue
             }
-            let retryAt = turn.now.instant.advanced(byMilliseconds: Self.retryMilliseconds)
-            let isWaiting = flushes[index].missingCount > 0
-            nextDeadline = min(
-                nextDeadline,
-                isLeft ? turn.now.instant : isWaiting ? retryAt : flushes[index].deadline
-            )
+            let now = turn.now.instant
+            nextDeadline = min(nextDeadline, isLeft ? now : flushes[index].nextStep(after: now))
             index += 1
         }
     }
@@ -258,13 +271,15 @@ struct FlushCoordinator<Tag>: ~Copyable {
         let topology = routes.topology
         var slices: [PeerNumber: [Int]] = [:]
         for slice in 0..<Slice.count where flushes[index].slices[slice] == .missing {
-            slices[topology.primaries[slice], default: []].append(slice)
+            let primary = topology.primaries[slice]
+            if primary != topology.own { slices[primary, default: []].append(slice) }
         }
-        for peer in slices.keys.sorted() where peer != topology.own {
+        for peer in slices.keys.sorted() {
             guard routes.canAsk(peer), let theirs = slices[peer] else { continue }
             inquiryCounter = (inquiryCounter + 1) & (1 << Flush<Tag>.partBits - 1)
             let id = flushes[index].mark | inquiryCounter
             var list = ByteBuffer(capacity: theirs.count * 6)
+            flushes[index].scope.filter?.append(to: &list)
             for slice in theirs {
                 FlushList.append(SliceEpoch(slice: slice, epoch: topology.epochs[slice]), to: &list)
                 flushes[index].change(slice, to: .elsewhere)
@@ -308,7 +323,8 @@ struct FlushCoordinator<Tag>: ~Copyable {
             let inquiry = flushes[index].inquiries.firstIndex(where: { $0.id == response.id && $0.peer == peer })
         else { return }
         let reply = response.reply
-        if case .done = reply, let slices = try? FlushedSlices(response.value) {
+        if reply == .later { flushes[index].hasAwaitedSweep = true }
+        if reply == .done || reply == .later, let slices = try? FlushedSlices(response.value) {
             for slice in slices where flushes[index].slices[slice] == .elsewhere {
                 flushes[index].change(slice, to: .flushed)
             }
@@ -353,20 +369,19 @@ struct FlushCoordinator<Tag>: ~Copyable {
             Self.answer(flushes.remove(at: index), &turn, finish)
             return
         }
-        let retryAt = turn.now.instant.advanced(byMilliseconds: Self.retryMilliseconds)
-        nextDeadline = min(nextDeadline, flushes[index].missingCount > 0 ? retryAt : flushes[index].deadline)
+        nextDeadline = min(nextDeadline, flushes[index].nextStep(after: turn.now.instant))
     }
 
     private static func answer(_ flush: Flush<Tag>, _ turn: inout Turn, _ finish: Finish) {
         switch flush.requester {
-        case .client(let tag): finish(tag, flush.isSettled ? nil : .timedOut)
+        case .client(let tag): finish(tag, flush.isSettled ? nil : flush.hasAwaitedSweep ? .awaitsSweep : .timedOut)
         case .node(let link, let id):
             var list = ByteBuffer(capacity: Slice.count * 2)
             for slice in 0..<Slice.count where flush.slices[slice] == .flushed {
                 FlushedSlices.append(slice, to: &list)
             }
             turn.send(to: .link(link)) {
-                ResponseFrame(id: id, reply: .done, value: list.bytes).append(to: &$0)
+                ResponseFrame(id: id, reply: flush.hasAwaitedSweep ? .later : .done, value: list.bytes).append(to: &$0)
             }
         }
     }

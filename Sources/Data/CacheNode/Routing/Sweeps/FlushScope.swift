@@ -11,12 +11,19 @@ enum FlushScope: Hashable {
     case allButTenants
     /// 0 stands for the items without a tenant.
     case tenant(UInt32)
+    /// A flush by prefix. Only a node's admin port asks for one, and only from cluster version 5 on.
+    case matching(FlushFilter)
 
     /// Marks `allButTenants` in the flags of a request. Releases up to 0.5 ignore it.
     static let sparesTenantsFlag: UInt32 = 1
+    /// Marks `matching`. The request's value begins with the filter then.
+    static let filterFlag: UInt32 = 2
 
-    init(_ frame: RequestFrame) {
-        if frame.key.isEmpty {
+    /// - Parameter value: reads the request's value, and is left at its `FlushList`.
+    init(_ frame: RequestFrame, value: inout ByteReader) throws(MalformedBytes) {
+        if frame.flags & Self.filterFlag != 0 {
+            self = .matching(try FlushFilter(&value))
+        } else if frame.key.isEmpty {
             self = frame.flags & Self.sparesTenantsFlag != 0 && frame.exptime == 0 ? .allButTenants : .all
         } else {
             self = .tenant(StoredKey.tenant(of: frame.key))
@@ -27,14 +34,17 @@ enum FlushScope: Hashable {
     var key: [UInt8] { if case .tenant(let number) = self { StoredKey.prefix(of: number) } else { [] } }
 
     /// The flags of a request.
-    var flags: UInt32 { self == .allButTenants ? Self.sparesTenantsFlag : 0 }
+    var flags: UInt32 { filter != nil ? Self.filterFlag : self == .allButTenants ? Self.sparesTenantsFlag : 0 }
 
-    /// The tenant whose items are removed from a shard's slices; nil for all items.
-    func tenant(in shard: borrowing ShardPlane) -> UInt32? {
+    var filter: FlushFilter? { if case .matching(let filter) = self { filter } else { nil } }
+
+    /// The flush of one of a shard's slices.
+    func flush(in shard: borrowing ShardPlane, exptime: Int64, _ now: Now) -> SliceFlush {
         switch self {
-        case .all: nil
-        case .allButTenants: shard.hasTenantItems ? 0 : nil
-        case .tenant(let number): number
+        case .all: SliceFlush(exptime: exptime, tenant: nil, now)
+        case .allButTenants: SliceFlush(exptime: exptime, tenant: shard.hasTenantItems ? 0 : nil, now)
+        case .tenant(let number): SliceFlush(exptime: exptime, tenant: number, now)
+        case .matching(let filter): SliceFlush(filter)
         }
     }
 }

@@ -1,0 +1,132 @@
+/// Selects the keys of a flush by prefix. It is immutable, so that the rules of all slices can share one.
+package final class FlushFilter: Hashable, Sendable {
+    /// The limit on the prefixes, and on the exceptions.
+    package static let prefixesMax = 64
+    package static let prefixBytesMax = 250
+    /// The limit on the bytes of both lists together. A flush sends them once for each slice and replica.
+    package static let totalBytesMax = 4096
+
+    /// Nil for all tenants; 0 for the keys without one.
+    package let tenant: UInt32?
+    /// For each exception and then each prefix: its length, then its bytes.
+    private let patterns: [UInt8]
+    private let exceptionCount: Int
+    private let prefixCount: Int
+    private let sessions: SessionPrefixes
+
+    /// - Parameters:
+    ///   - prefixes: of keys as clients send them. None stands for all keys.
+    ///   - exceptions: prefixes of keys that stay, whatever `prefixes` says.
+    ///   - sessions: these keys stay too.
+    /// - Precondition: `problem(prefixes:exceptions:)` is nil.
+    package init(
+        prefixes: [String] = [],
+        except exceptions: [String] = [],
+        sparing sessions: SessionPrefixes = .empty,
+        tenant: UInt32? = nil
+    ) {
+        precondition(Self.problem(prefixes: prefixes, exceptions: exceptions) == nil, "\(prefixes) but \(exceptions)")
+        let (prefixes, exceptions) = (CacheAsideSettings.sorted(prefixes), CacheAsideSettings.sorted(exceptions))
+        patterns = (exceptions + prefixes).flatMap { [UInt8($0.utf8.count)] + $0.utf8 }
+        (exceptionCount, prefixCount) = (exceptions.count, prefixes.count)
+        (self.sessions, self.tenant) = (sessions, tenant)
+    }
+
+    /// Which limit the lists exceed; nil if none.
+    package static func problem(prefixes: [String], exceptions: [String]) -> String? {
+        let lengths = (prefixes + exceptions).map(\.utf8.count)
+        if lengths.contains(0) { return "a prefix is empty" }
+        if lengths.contains(where: { $0 > prefixBytesMax }) {
+            return "a prefix is longer than the longest key, \(prefixBytesMax) bytes"
+        }
+        guard max(prefixes.count, exceptions.count) > prefixesMax || lengths.reduce(0, +) > totalBytesMax else {
+            return nil
+        }
+        return """
+            a flush takes at most \(prefixesMax) prefixes and \(prefixesMax) exceptions, of \(totalBytesMax) bytes \
+            together; use fewer or shorter ones
+            """
+    }
+
+    /// Whether keys of that tenant may match.
+    package func covers(tenant other: UInt32) -> Bool { tenant == nil || tenant == other }
+
+    /// - Parameter stored: the key in its stored form (`StoredKey`).
+    package func matches(_ stored: UnsafeRawBufferPointer) -> Bool {
+        guard covers(tenant: StoredKey.tenant(of: stored)) else { return false }
+        let isListed = firstPattern(of: StoredKey.shown(stored)).map { $0 >= exceptionCount } ?? (prefixCount == 0)
+        return isListed && !sessions.matches(stored)
+    }
+
+    /// The index of the first pattern with which the key begins.
+    private func firstPattern(of key: UnsafeRawBufferPointer) -> Int? {
+        patterns.withUnsafeBufferPointer { patterns in
+            var (index, start) = (0, 0)
+            while start < patterns.count {
+                let length = Int(patterns[start])
+                start &+= 1
+                var equal = 0
+                while equal < min(length, key.count), key[equal] == patterns[start &+ equal] { equal &+= 1 }
+                if equal == length { return index }
+                (index, start) = (index &+ 1, start &+ length)
+            }
+            return nil
+        }
+    }
+
+    package static func == (left: FlushFilter, right: FlushFilter) -> Bool {
+        left === right
+            || (left.patterns == right.patterns && left.exceptionCount == right.exceptionCount
+                && left.tenant == right.tenant && left.sessions == right.sessions)
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(patterns) }
+
+    // MARK: The encoding; docs/internals/formats.md has the layout
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        tenant = try reader.integer(UInt8.self) == 0 ? nil : try reader.integer(UInt32.self)
+        (exceptionCount, prefixCount) = (Int(try reader.integer(UInt8.self)), Int(try reader.integer(UInt8.self)))
+        let (start, count) = (reader.offset, exceptionCount + prefixCount)
+        for _ in 0..<count {
+            let length = Int(try reader.integer(UInt8.self))
+            guard (1...Self.prefixBytesMax).contains(length) else { throw MalformedBytes() }
+            _ = try reader.bytes(length)
+        }
+        patterns = Array(reader.bytes[start..<reader.offset])
+        guard max(exceptionCount, prefixCount) <= Self.prefixesMax, patterns.count - count <= Self.totalBytesMax else {
+            throw MalformedBytes()
+        }
+        sessions = try SessionPrefixes(&reader)
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        buffer.append(tenant == nil ? 0 : 1 as UInt8)
+        if let tenant { buffer.appendInteger(tenant) }
+        for count in [exceptionCount, prefixCount] { buffer.append(UInt8(count)) }
+        buffer.append(patterns)
+        sessions.append(to: &buffer)
+    }
+
+    package var encodedBytes: Int { (tenant == nil ? 3 : 7) + patterns.count + sessions.encodedBytes }
+}
+
+/// A flush by prefix in one slice: the items that match its filter are gone, unless they are newer than its version.
+package struct FlushRule: Hashable, Sendable {
+    package let filter: FlushFilter
+    package let version: UInt64
+
+    package init(filter: FlushFilter, version: UInt64) { (self.filter, self.version) = (filter, version) }
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        version = try reader.integer()
+        // There must be room for later versions.
+        guard version < 1 << 63 else { throw MalformedBytes() }
+        filter = try FlushFilter(&reader)
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        buffer.appendInteger(version)
+        filter.append(to: &buffer)
+    }
+}
