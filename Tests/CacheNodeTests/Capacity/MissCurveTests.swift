@@ -98,8 +98,7 @@ import Testing
                 for slice in shard.slices {
                     _ = shard.flush(
                         slice,
-                        exptime: delay,
-                        tenant: tenant,
+                        SliceFlush(exptime: delay, tenant: tenant, rig.turn.now),
                         origin: Origin(worker: 0, link: 0, id: 1),
                         &rig.turn
                     )

@@ -37,7 +37,8 @@ import Testing
         cluster.request(0, .set, keys[0], "future")
         try cluster.run()
         cluster.now.unixMilliseconds -= Self.year
-        cluster.change(0) { _ = $0.flush(Keys.slice, exptime: 2, origin: Origin(worker: 0, link: 0, id: 999), &$1) }
+        let flush = SliceFlush(exptime: 2, tenant: nil, cluster.now)
+        cluster.change(0) { _ = $0.flush(Keys.slice, flush, origin: Origin(worker: 0, link: 0, id: 999), &$1) }
         try cluster.run()
     }
 
