@@ -69,7 +69,7 @@ import Testing
         let numbers = fill(&bench, value: String(repeating: "v", count: 60))
         let read = numbers.prefix(10_000).filter { $0 % 10 == 0 }
         for number in read { _ = bench.value("k\(number)") }
-        let inSegment = numbers.count / bench.shard.items.segments.small.count
+        let inSegment = numbers.count / bench.shard.items.segments.smallCount
         for number in numbers.dropFirst(20_000).prefix(segments * inSegment) where number % 14 == 0 {
             remove(number, &bench)
         }

@@ -176,7 +176,7 @@ private final class Pair {
         let value = [UInt8](repeating: 1, count: 3000)
         for number in 0..<12_000 { store.set(TestStore.hash(number, in: [1]), value) }
         let remembered = (0..<12_000).count {
-            store.shards[0].cleaner.ghosts.table.remove(TestStore.hash($0, in: [1])) != nil
+            store.shards[0].cleaner.policies[0].ghosts.table.remove(TestStore.hash($0, in: [1])) != nil
         }
         #expect(abs(remembered - store.statistics.items) * 3 < store.statistics.items)
     }

@@ -39,7 +39,7 @@ import Testing
         let gone = (0..<8000).filter { bench.peeked("k\($0)") == nil }.suffix(100)
         for index in gone { _ = bench.run(Request(.set, "k\(index)", "value")) }
         #expect(bench.shard.statistics.ghostHits > 90)
-        #expect(bench.shard.items.segments.main.count > 0)
+        #expect(bench.shard.items.segments.pools(of: 0).main.count > 0)
         for index in 8000..<12_000 { _ = bench.run(Request(.set, "k\(index)", "value")) }
         #expect(gone.allSatisfy { bench.peeked("k\($0)") != nil })
     }

@@ -26,6 +26,7 @@ extension ItemTable {
             sharesSeen[tenant, default: TenantShare()].items += 1
             sharesSeen[tenant, default: TenantShare()].bytes += bytes
         }
+        var reserved = Array(repeating: ReservationLedger.Content(), count: ledger.map.count)
         var chunks = 0
         var chunksWanted = 0
         var (compressedItems, savedBytes, references) = (0, 0, [Int: Int]())
@@ -80,6 +81,8 @@ extension ItemTable {
                 } else {
                     let all = self.bytes(of: record)
                     itemBytes += all
+                    reserved[row.reservation].items += 1
+                    reserved[row.reservation].bytes += Record.round(record.bodyStart - record.raw + record.valueBytes)
                     countItem(slice, tenant: StoredKey.tenant(of: record.key), bytes: all)
                     if !Slot.isInMemory(slot.pointee) { faults.append("the slot of an item is of another kind") }
                     let isMain = Slot.isMain(slot.pointee)
@@ -149,6 +152,14 @@ extension ItemTable {
             compare("items of slice \(slice)", seen.items, Int(rows[slice].pointee.count))
             compare("tombstones of slice \(slice)", seen.tombstones, Int(rows[slice].pointee.tombstones))
             compare("bytes of slice \(slice)", seen.bytes, Int(rows[slice].pointee.bytes))
+        }
+        for (number, seen) in reserved.enumerated() {
+            compare("items of reservation \(number)", seen.items, content(of: number).items)
+            if number > 0 { compare("bytes of reservation \(number)", seen.bytes, content(of: number).bytes) }
+            let (pools, all) = (segments.pools(of: number), (0..<segments.rowCount).map { segments.rows[$0] })
+            let own = all.filter { $0.reservation == number && ($0.role == .small || $0.role == .main) }
+            compare("segments of reservation \(number)", own.count, pools.small.count + pools.main.count)
+            compare("expiring segments of reservation \(number)", own.count(where: \.isExpiring), pools.expiringCount)
         }
         var inUse = 0
         for segment in 0..<segments.rowCount where segments.rows[segment].role != .free { inUse += 1 }

@@ -101,7 +101,8 @@ import Testing
         keyCount: Int,
         valueBytesMax: Int,
         steps: Int,
-        compression: CompressionMode = .off
+        compression: CompressionMode = .off,
+        reservations: [ReservationMap] = [ReservationMap()]
     ) throws {
         var stream = Stream(seed: seed, keyCount: keyCount, valueBytesMax: valueBytesMax)
         let hasher = stream.hasher
@@ -113,6 +114,7 @@ import Testing
         let isAmple = configuration.memoryBytes > 1 << 24
         for step in 0..<steps {
             shard.compression = compression
+            shard.reservations = reservations[step / 450 % reservations.count]
             if stream.chance(20) { time += UInt64.random(in: 0...2000, using: &stream.random) }
             let now = at(time)
             model.settle(now)
@@ -296,6 +298,22 @@ import Testing
         )
     }
 
+    @Test(arguments: [(41, 64), (43, 512)] as [(UInt64, Int)])
+    func `reservations that come and go change no result`(seed: UInt64, kibibytes: Int) throws {
+        try run(
+            seed: seed,
+            configuration: StoreConfiguration(memoryBytes: kibibytes << 10, itemBytesMax: 90_000),
+            keyCount: kibibytes * 10,
+            valueBytesMax: max(40_000, kibibytes * 80),
+            steps: 4000,
+            compression: .whenFull,
+            reservations: [
+                try ReservationMap(prefixes: ["k1": 30, "k2": 3, "k11": 10]), ReservationMap(),
+                try ReservationMap(prefixes: ["k": 50]), try ReservationMap(prefixes: ["k": 5, "k2": 90]),
+            ]
+        )
+    }
+
     @Test(arguments: [21, 22] as [UInt64])
     func `a replica that applies every change equals the primary`(seed: UInt64) {
         var stream = Stream(seed: seed, keyCount: 200, valueBytesMax: 500)
@@ -339,5 +357,12 @@ import Testing
             #expect(left.count > 3)
         }
         #expect(alterations > 300, "seed \(seed)")
+    }
+}
+
+extension ReservationMap {
+    /// Reserves so many percent for each prefix.
+    init(prefixes: KeyValuePairs<String, Int>) throws {
+        self.init(try Reservations(prefixes.map { Reservation(.prefix($0), permille: 10 * $1) }))
     }
 }

@@ -60,8 +60,7 @@ struct Cleaner: ~Copyable {
 
     private let inPlace = InPlace()
     private(set) var account: PoolAccount
-    private(set) var ghosts: Ghosts
-    private var policy: EvictionPolicy
+    private(set) var policies: ReservationPolicies
     private var survey = DemotionSurvey()
     private let evenShare: Int
     /// `reserve`, or less in a tiny shard.
@@ -76,10 +75,10 @@ struct Cleaner: ~Copyable {
     /// The hash of an item that is moved rather than displaced, because a change of it is under way.
     var sparedHash: UInt64?
 
-    init(pool: SegmentPool, shard: Int) {
+    init(pool: SegmentPool, shard: Int, map: ReservationMap) {
         account = PoolAccount(pool: pool, shard: shard)
-        ghosts = Ghosts(pool.ghostTable(of: shard))
-        policy = EvictionPolicy(promotionHits: pool.configuration.promotionHits, protectsUnread: pool.disk == nil)
+        let policy = EvictionPolicy(promotionHits: pool.configuration.promotionHits, protectsUnread: pool.disk == nil)
+        policies = ReservationPolicies(policy, ghosts: pool.ghostTable(of: shard), map: map)
         evenShare = pool.evenShare
         reserveCount = pool.evenShare < 32 ? 1 : Self.reserve
     }
@@ -90,42 +89,62 @@ struct Cleaner: ~Copyable {
 
     /// Whether a new item enters the main pool, because its key was evicted shortly before. The ghost is forgotten.
     @inline(__always)
-    mutating func admits(_ hash: UInt64, bytes: Int, version: UInt64) -> Bool {
-        guard let ghost = ghosts.table.remove(hash) else { return false }
+    mutating func admits(_ hash: UInt64, to place: Place, bytes: Int, version: UInt64) -> Bool {
+        guard let ghost = policies[place.reservation].ghosts.table.remove(hash) else { return false }
         let draw = EvictionPolicy.draw(hash: hash, version: version)
-        return policy.admits(ghost, bytes: bytes, draw: draw, weight: Ghosts.sampleWeight)
+        return policies[place.reservation].policy.admits(ghost, bytes: bytes, draw: draw, weight: Ghosts.sampleWeight)
     }
 
-    /// Counts a miss of a sampled key, and returns whether it was the first of a ghost.
+    /// Counts a miss of a sampled key, and returns whether it was the first of a ghost. A hint has no key, so the ghost tells
+    /// the reservation.
     @inline(never)
     mutating func noteMiss(_ hash: UInt64) -> Bool {
-        guard policy.protectsUnread, let ghost = ghosts.table.markMissed(hash) else { return false }
-        policy.noteMiss(of: ghost, weight: Ghosts.sampleWeight)
-        return true
+        for number in 0..<policies.count where policies[number].policy.protectsUnread {
+            guard let ghost = policies[number].ghosts.table.markMissed(hash) else { continue }
+            policies[number].policy.noteMiss(of: ghost, weight: Ghosts.sampleWeight)
+            return true
+        }
+        return false
     }
 
     /// Counts a read of an item whose frequency is below the maximum.
     @inline(__always)
-    mutating func raiseFrequency(_ slot: SlotPointer) {
-        if Slot.isMain(slot.pointee), Slot.frequency(slot.pointee) == 0 { policy.noteRevival() }
+    mutating func raiseFrequency(_ slot: SlotPointer, _ items: borrowing ItemTable) {
+        if Slot.isMain(slot.pointee), Slot.frequency(slot.pointee) == 0 {
+            policies[items.reservation(at: Slot.location(slot.pointee))].policy.noteRevival()
+        }
         slot.pointee &+= 1 &<< Slot.frequencyShift
     }
 
     /// Lowers an item's frequency by the cost of one pass.
-    func age(_ slot: SlotPointer, _ record: Record, hash: UInt64) {
+    func age(_ slot: SlotPointer, hash: UInt64, _ items: borrowing ItemTable) {
+        let (record, number) = (items.record(slot.pointee), items.reservation(at: Slot.location(slot.pointee)))
         let (before, draw) = (Slot.frequency(slot.pointee), EvictionPolicy.draw(hash: hash, version: record.version))
-        let after = policy.aged(before, bytes: record.isStub ? 0 : record.plainByteCount, draw: draw)
+        let after = policies[number].policy.aged(before, bytes: record.isStub ? 0 : record.plainByteCount, draw: draw)
         slot.pointee &-= UInt64(before - after) &<< Slot.frequencyShift
     }
 
     private mutating func observe(_ items: borrowing ItemTable) {
-        ghosts.resize(itemCount: items.itemCount)
-        policy.observe(
-            itemCount: items.itemCount - items.stubs.count,
-            itemBytes: items.itemBytes + items.compressor.statistics.savedBytes,
-            small: items.segments.small.count,
-            main: items.segments.main.count
-        )
+        for number in 0..<policies.count {
+            let (content, pools) = (items.content(of: number), items.segments.pools(of: number))
+            policies[number].ghosts.resize(itemCount: content.items + items.stubs.count)
+            policies[number].policy.observe(
+                itemCount: content.items,
+                itemBytes: content.bytes,
+                small: pools.small.count,
+                main: pools.main.count
+            )
+        }
+    }
+
+    /// Changes the reservations.
+    mutating func adopt(_ map: ReservationMap, _ items: inout ItemTable) {
+        guard map != items.ledger.map else { return }
+        // Until the first eviction, the ghosts' memory is not even resident.
+        if items.counters.evictions > 0 { policies.forgetGhosts() }
+        policies.divide(by: map, continuing: map.numbers(in: items.ledger.map))
+        items.adopt(map)
+        observe(items)
     }
 
     // MARK: For writes
@@ -206,17 +225,18 @@ struct Cleaner: ~Copyable {
         if let segment = victim?.segment, items.segments.rows[Int(segment)].live == 0 { finish(segment, &items) }
     }
 
-    /// Moves the items of the segments that were opened before a Unix millisecond to the disk, while that keeps up.
+    /// Moves the items of the segments that were opened before a Unix millisecond to the disk, while that keeps up. A shard
+    /// with a disk has no reservations.
     mutating func demote(openedBefore time: UInt64, _ items: inout ItemTable, now: Now) {
         while items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none {
             if victim == nil {
-                let oldest = [items.segments.small.oldest, items.segments.main.oldest]
+                let oldest = items.segments.pools(of: 0).oldest
                 let rows = items.segments.rows
                 guard let segment = oldest.first(where: { $0 != SegmentTable.none && rows[Int($0)].openedAt < time }),
                     makeFree(1, &items, now: now)
                 else { return }
                 // Making room may have cleaned it.
-                guard victim == nil, [items.segments.small.oldest, items.segments.main.oldest].contains(segment) else {
+                guard victim == nil, items.segments.pools(of: 0).oldest.contains(segment) else {
                     continue
                 }
                 begin(Victim(segment: segment, purpose: .demote), &items, now)
@@ -229,19 +249,23 @@ struct Cleaner: ~Copyable {
     mutating func resume(_ items: inout ItemTable) {
         _ = account.borrow(Self.reserve, .urgent, for: &items)
         observe(items)
-        policy.adoptObservedShare()
+        for number in 0..<policies.count { policies[number].policy.adoptObservedShare() }
     }
 
     mutating func report(_ items: inout ItemTable, now: Now) -> MemoryReport {
         account.returnSurplus(of: &items, keepsBatch: true)
         observe(items)
-        // A main pool that is cleaned faster than the small one has only items that are being read.
-        let (small, main) = items.segments.ages(now)
+        // The idle items of one reservation must not make a shard look old while it evicts young items of another.
+        let ages = items.evictingReservations.compactMap { number in
+            // A main pool that is cleaned faster than the small one has only items that are being read.
+            let (small, main) = items.segments.ages(of: number, now)
+            return policies[number].policy.smallHasSurplus ? small : main.map { min($0, small ?? .max) }
+        }
         return MemoryReport(
             segmentCount: items.segments.count,
             pinnedCount: items.stubs.count == 0 ? 0 : items.segments.stubs.count + items.segments.index.count,
             gapBytes: items.segments.gapBytes,
-            ageMilliseconds: policy.smallHasSurplus ? small : main.map { min($0, small ?? .max) },
+            ageMilliseconds: ages.min(),
             demand: account.report()
         )
     }
@@ -271,7 +295,7 @@ struct Cleaner: ~Copyable {
 
     // MARK: The victim
 
-    /// An expired segment, a sparse one, or the oldest of the pool that has too many.
+    /// An expired segment, a sparse one, or the oldest of the fullest reservation's pool that has too many.
     private mutating func chooseVictim(_ items: inout ItemTable, _ now: Now) -> Victim? {
         observe(items)
         if let segment = items.segments.findExpired(now) { return Victim(segment: segment, purpose: .expired) }
@@ -283,14 +307,17 @@ struct Cleaner: ~Copyable {
                 return Victim(segment: segment, purpose: .compact)
             }
         }
-        let oldest = policy.smallHasSurplus ? items.segments.small.oldest : items.segments.main.oldest
+        let number = items.fullestReservation
+        let pools = items.segments.pools(of: number)
+        let oldest = policies[number].policy.smallHasSurplus ? pools.small.oldest : pools.main.oldest
         return oldest == SegmentTable.none ? nil : Victim(segment: oldest, purpose: .evict)
     }
 
     /// Items that were stored while there was room are at the old end of their pool.
     private func chooseCompressible(_ items: inout ItemTable) -> Victim? {
         guard items.compressor.mode != .off, items.segments.freeCount > 0 else { return nil }
-        let (small, main) = (items.segments.small.oldest, items.segments.main.oldest)
+        let pools = items.segments.pools(of: items.fullestReservation)
+        let (small, main) = (pools.small.oldest, pools.main.oldest)
         if items.compressStart(of: small) { return Victim(segment: small, purpose: .compress) }
         return items.compressStart(of: main) ? Victim(segment: main, purpose: .compress) : nil
     }
@@ -300,7 +327,10 @@ struct Cleaner: ~Copyable {
     /// - Parameter effort: the records that the write has cleaned without freeing a segment.
     private mutating func alternative(to usual: Victim, effort: Int, _ items: inout ItemTable, _ now: Now) -> Victim {
         guard effort < Self.effortMax, items.segments.freeCount > 0 else { return usual }
-        let (small, main) = (items.segments.small.oldest, items.segments.main.oldest)
+        let number = items.segments.rows[Int(usual.segment)].reservation
+        let (small, main) = (
+            items.segments.pools(of: number).small.oldest, items.segments.pools(of: number).main.oldest
+        )
         if let next = chooseCompressible(&items) { return next }
         if let bytesMin = items.disk?.configuration.itemBytesMin {
             guard survey.hasLargeItems(items.segments, bytesMin: bytesMin) else { return usual }
@@ -312,8 +342,8 @@ struct Cleaner: ~Copyable {
         }
         var next = usual
         if usual.segment == small, effort < Self.examinedMax,
-            case (let smallAge?, let mainAge?) = items.segments.ages(now),
-            policy.growsSmall(smallAge: smallAge, mainAge: mainAge)
+            case (let smallAge?, let mainAge?) = items.segments.ages(of: number, now),
+            policies[number].policy.growsSmall(smallAge: smallAge, mainAge: mainAge)
         {
             next = Victim(segment: main, purpose: .evict, isOptional: true)
         }
@@ -326,13 +356,14 @@ struct Cleaner: ~Copyable {
     /// has others, or `oldest`.
     private func skipTinyItems(from oldest: UInt32, _ segments: SegmentTable) -> UInt32 {
         guard segments.rows[Int(oldest)].live > 0 else { return oldest }
+        let number = segments.rows[Int(oldest)].reservation
         var (segment, distance) = (oldest, 0)
         while segment != SegmentTable.none {
             var hasOthers = false
             // Only at powers of two, so that a long run costs few cache misses.
             if distance.nonzeroBitCount <= 1, distance == 0 || !segments.rows[Int(segment)].isOpen {
                 segments.visitFirst(Self.batchMax, of: segment) { record, _ in
-                    hasOthers = record.kind == .chunk || !policy.isTiny(bytes: record.plainByteCount)
+                    hasOthers = record.kind == .chunk || !policies[number].policy.isTiny(bytes: record.plainByteCount)
                     return !hasOthers
                 }
             }
@@ -406,14 +437,22 @@ struct Cleaner: ~Copyable {
         return records &+ 1
     }
 
-    private func isRead(_ slot: UInt64) -> Bool {
-        policy.isRead(frequency: Slot.frequency(slot), isMain: Slot.isMain(slot))
+    /// An eviction only moves the items of another reservation, which were written before the list changed.
+    @inline(__always)
+    private func purpose(
+        _ purpose: Purpose,
+        for work: Work,
+        of reservation: Int,
+        _ sparesRead: Bool,
+        _ items: borrowing ItemTable
+    ) -> Purpose {
+        purpose == .evict && sparesRead && reservation != items.reservation(at: work.location) ? .compact : purpose
     }
 
     /// Whether an item survives an eviction from its segment.
     @inline(__always)
-    private func stays(_ slot: UInt64, _ head: Record, _ sparesRead: Bool) -> Bool {
-        let isKept = policy.keeps(
+    private func stays(_ slot: UInt64, _ head: Record, _ reservation: Int, _ sparesRead: Bool) -> Bool {
+        let isKept = policies[reservation].policy.keeps(
             frequency: Slot.frequency(slot),
             isMain: Slot.isMain(slot),
             bytes: head.plainByteCount
@@ -422,8 +461,12 @@ struct Cleaner: ~Copyable {
     }
 
     /// Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
-    private func destination(_ slot: UInt64, _ purpose: Purpose) -> Slot.Kind {
-        Slot.isStub(slot) ? .stub : purpose == .evict || Slot.isMain(slot) || isRead(slot) ? .main : .small
+    private func destination(_ slot: UInt64, _ head: Record, _ reservation: Int, _ purpose: Purpose) -> Place {
+        let isMain =
+            purpose == .evict || Slot.isMain(slot)
+            || policies[reservation].policy.isRead(frequency: Slot.frequency(slot), isMain: false)
+        let pool: Slot.Kind = Slot.isStub(slot) ? .stub : isMain ? .main : .small
+        return Place(pool: pool, reservation: reservation, expiry: head.expiry)
     }
 
     private mutating func cleanItem(
@@ -438,23 +481,25 @@ struct Cleaner: ~Copyable {
         }
         let (before, record) = (slot.pointee, items.record(slot.pointee))
         if items.isDead(record, work.hash, now) { return items.reap(slot, work.hash, now) }
+        let number = items.reservation(of: record)
+        let purpose = self.purpose(purpose, for: work, of: number, sparesRead, items)
         var frequency = Slot.frequency(before)
         if purpose == .demote, demote(slot, work.hash, &items, now) { return }
         if purpose == .evict {
-            guard stays(before, record, sparesRead) else { return displace(slot, work.hash, &items, now) }
+            guard stays(before, record, number, sparesRead) else { return displace(slot, work.hash, &items, now) }
             let draw = EvictionPolicy.draw(hash: work.hash, version: record.version)
-            frequency = policy.keep(
+            frequency = policies[number].policy.keep(
                 frequency: frequency,
                 isMain: Slot.isMain(before),
                 bytes: record.plainByteCount,
                 draw: draw
             )
         }
-        let pool = destination(before, purpose)
-        guard let location = move(work, of: record, to: pool, purpose, &items, now) else {
+        let place = destination(before, record, number, purpose)
+        guard let location = move(work, of: record, to: place, purpose, &items, now) else {
             return displace(slot, work.hash, &items, now)
         }
-        slot.pointee = Slot.moved(before, kind: pool, frequency: frequency, location: location)
+        slot.pointee = Slot.moved(before, kind: place.pool, frequency: frequency, location: location)
     }
 
     /// A chunk is kept as long as its item. Evicting the item removes all of its chunks.
@@ -470,11 +515,13 @@ struct Cleaner: ~Copyable {
         let head = items.record(slot.pointee)
         if items.isDead(head, work.hash, now) { return items.reap(slot, work.hash, now) }
         if purpose == .demote, demote(slot, work.hash, &items, now) { return }
-        let isMain = Slot.isMain(slot.pointee)
+        let (isMain, number) = (Slot.isMain(slot.pointee), items.reservation(of: head))
+        let purpose = self.purpose(purpose, for: work, of: number, sparesRead, items)
+        let place = destination(slot.pointee, head, number, purpose)
         // The head's frequency changes when the head's own segment is cleaned.
         let isLeftBehind = isMain && items.segments.rows[Int(items.segments.segment(of: work.location))].role != .main
-        guard purpose != .evict || (sparesRead && isLeftBehind) || stays(slot.pointee, head, sparesRead),
-            let location = move(work, of: head, to: destination(slot.pointee, purpose), purpose, &items, now)
+        guard purpose != .evict || (sparesRead && isLeftBehind) || stays(slot.pointee, head, number, sparesRead),
+            let location = move(work, of: head, to: place, purpose, &items, now)
         else { return displace(slot, work.hash, &items, now) }
         head.setChunkLocation(part, location)
     }
@@ -483,7 +530,7 @@ struct Cleaner: ~Copyable {
     private mutating func move(
         _ work: Work,
         of head: Record,
-        to pool: Slot.Kind,
+        to place: Place,
         _ purpose: Purpose,
         _ items: inout ItemTable,
         _ now: Now
@@ -494,7 +541,7 @@ struct Cleaner: ~Copyable {
             items.compressRecord(at: work.location, of: head, hash: work.hash)
             bytes = items.segments.record(work.location).byteCount
         }
-        return items.move(work.location, bytes: bytes, to: pool, expiry: head.expiry, now: now)
+        return items.move(work.location, bytes: bytes, to: place, now: now)
     }
 
     // MARK: Demotion and eviction
@@ -552,8 +599,10 @@ struct Cleaner: ~Copyable {
         now: Now
     ) {
         let (record, isMain) = (items.record(slot.pointee), Slot.isMain(slot.pointee))
-        ghosts.noteEviction(hash, isMain: isMain)
-        if !record.isStub { policy.noteEviction(isMain: isMain, bytes: record.plainByteCount) }
+        let number = items.reservation(at: Slot.location(slot.pointee))
+        policies[number].ghosts.noteEviction(hash, isMain: isMain)
+        if !record.isStub { policies[number].policy.noteEviction(isMain: isMain, bytes: record.plainByteCount) }
+        if !items.ledger.map.isEmpty { items.ledger.countEviction(of: record, in: number, now: now) }
         items.counters.countEviction(of: record, now: now)
         if !followsPeer {
             evictionLog.notifyObserver(

@@ -24,6 +24,7 @@ struct ItemTable: ~Copyable {
     var index: HashIndex
     var segments: SegmentTable
     var open: OpenSegments
+    var ledger: ReservationLedger
     var compressor: Compressor
     private let source = UnsafeMutablePointer<ValueSource>.allocate(capacity: 1)
     /// Only the event counters of this value are maintained.
@@ -55,7 +56,9 @@ struct ItemTable: ~Copyable {
         rows.noteRules(upTo: flushRules.highestVersion)
         index = HashIndex(layout: pool.layout, slices: slices, pages: image?.pages ?? [], segments: segments)
         self.segments = segments
-        open = OpenSegments(segmentCount: pool.evenShare)
+        let ledger = image?.ledger ?? ReservationLedger()
+        self.ledger = ledger
+        open = OpenSegments(segmentCount: pool.evenShare, map: ledger.map)
         let compressor = Compressor(
             shardBytes: pool.configuration.memoryBytes / pool.layout.shardCount,
             plainBytesMax: pool.layout.recordBytesMax,
@@ -87,6 +90,7 @@ struct ItemTable: ~Copyable {
             }
         }
         disk = pool.disk
+        if disk != nil, !ledger.map.isEmpty { adopt(ReservationMap()) }
     }
 
     deinit {
@@ -105,7 +109,8 @@ struct ItemTable: ~Copyable {
             shares: shares,
             stubs: stubs,
             compression: compressor.image,
-            flushRules: flushRules.image
+            flushRules: flushRules.image,
+            ledger: ledger
         )
     }
 
@@ -221,15 +226,21 @@ struct ItemTable: ~Copyable {
 
     // MARK: Records
 
-    /// Whether the open segment for an item that expires then has that much room.
-    func hasRoom(_ bytes: Int, pool: Slot.Kind, expiry: UInt32, now: Now) -> Bool {
-        segments.hasRoom(open.segment(pool, expiry: expiry, expiringCount: segments.expiringCount, now: now), bytes)
+    /// Where the records of a key's item go.
+    @inline(__always)
+    func place(of key: UnsafeRawBufferPointer, in pool: Slot.Kind, expiry: UInt32) -> Place {
+        Place(pool: pool, reservation: ledger.map.number(of: key), expiry: expiry)
+    }
+
+    /// Whether the open segment for a record has that much room.
+    func hasRoom(_ bytes: Int, at place: Place, now: Now) -> Bool {
+        segments.hasRoom(open.segment(place, segments, now: now), bytes)
     }
 
     /// Takes bytes at the end of a pool, and returns their location. Nil if there is no room.
     @inline(__always)
-    mutating func append(_ bytes: Int, pool: Slot.Kind, expiry: UInt32, now: Now) -> UInt64? {
-        open.append(bytes, pool: pool, expiry: expiry, &segments, now: now)
+    mutating func append(_ bytes: Int, at place: Place, now: Now) -> UInt64? {
+        open.append(bytes, at: place, &segments, now: now)
     }
 
     /// Writes an item into bytes that `append` has returned.
@@ -238,16 +249,29 @@ struct ItemTable: ~Copyable {
         let record = segments.record(location)
         record.write(draft, unixSeconds: unixSeconds)
         if draft.isCompressed { compressor.count(record, sign: 1) }
+        countInReservation(location, sign: 1)
+    }
+
+    /// Overwrites a plain item with one that is not longer.
+    @inline(__always)
+    mutating func overwrite(_ location: UInt64, with draft: RecordDraft, hash: UInt64, unixSeconds: UInt32) {
+        let (bytes, oldBytes) = (draft.byteCount, segments.record(location).byteCount)
+        countInReservation(location, sign: -1)
+        write(draft, at: location, unixSeconds: unixSeconds)
+        guard bytes < oldBytes else { return }
+        segments.fill(location &+ UInt64(bytes / Record.unitBytes), bytes: oldBytes &- bytes)
+        resize(hash, draft.key, to: bytes, from: oldBytes)
     }
 
     /// Moves a record, without its chunks, to the end of a pool. The caller updates what points to it.
-    mutating func move(_ old: UInt64, bytes: Int, to pool: Slot.Kind, expiry: UInt32, now: Now) -> UInt64? {
-        let place =
-            pool == .stub
-            ? open.appendStub(bytes, &segments, now: now) : append(bytes, pool: pool, expiry: expiry, now: now)
-        guard let location = place else { return nil }
+    mutating func move(_ old: UInt64, bytes: Int, to place: Place, now: Now) -> UInt64? {
+        let taken =
+            place.pool == .stub ? open.appendStub(bytes, &segments, now: now) : append(bytes, at: place, now: now)
+        guard let location = taken else { return nil }
         memcpy(segments.record(location).raw, segments.record(old).raw, bytes)
         counters.movedBytes &+= UInt64(bytes)
+        countInReservation(location, sign: 1)
+        countInReservation(old, sign: -1)
         segments.fill(old, bytes: bytes)
         return location
     }
@@ -255,6 +279,7 @@ struct ItemTable: ~Copyable {
     /// Turns a record, and its chunks, into fillers.
     mutating func release(_ location: UInt64, withChunks: Bool) {
         let record = segments.record(location)
+        countInReservation(location, sign: -1)
         if withChunks, record.isChunked {
             for index in 0..<record.chunkCount { release(record.chunkLocation(index), withChunks: false) }
         }

@@ -92,20 +92,14 @@ extension Shard {
     /// because the nodes of a slice reach an item at about the same time.
     private mutating func keep(_ eviction: Eviction, at slot: SlotPointer, now: Now) -> SharedEviction {
         let record = items.record(slot.pointee)
-        let (bytes, expiry) = (record.byteCount, record.expiry)
-        let hasRoom = !record.isStub && makeRoom(bytes, pool: .main, expiry: expiry, now: now)
+        let place = Place(pool: .main, reservation: items.reservation(of: record), expiry: record.expiry)
+        let hasRoom = !record.isStub && makeRoom(record.byteCount, at: place, now: now)
         // Making room may have moved, compressed or evicted the item.
         guard let slot = locate(eviction) else { return .absent }
-        cleaner.age(slot, items.record(slot.pointee), hash: eviction.hash)
+        cleaner.age(slot, hash: eviction.hash, items)
         let before = slot.pointee
         guard hasRoom, Slot.isInMemory(before),
-            let location = items.move(
-                Slot.location(before),
-                bytes: items.record(before).byteCount,
-                to: .main,
-                expiry: expiry,
-                now: now
-            )
+            let location = items.move(Slot.location(before), bytes: items.record(before).byteCount, to: place, now: now)
         else { return .kept }
         slot.pointee = Slot.moved(before, kind: .main, frequency: Slot.frequency(before), location: location)
         return .kept

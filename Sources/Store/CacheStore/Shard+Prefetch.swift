@@ -20,7 +20,7 @@ extension Shard {
         Prefetch.read(row)
         // Most rows span two cache lines.
         Prefetch.read(UnsafeRawPointer(row + 1) - 8)
-        if items.counters.evictions > 0 { Prefetch.read(cleaner.ghosts.table.line(hash)) }
+        if items.counters.evictions > 0 { Prefetch.read(cleaner.policies[0].ghosts.table.line(hash)) }
     }
 
     /// Prefetches a hash's item. Best called some time after `prefetchIndex`.

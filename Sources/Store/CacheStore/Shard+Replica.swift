@@ -121,6 +121,6 @@ extension Shard {
             _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
         }
-        if Slot.frequency(slot.pointee) < Slot.frequencyMax { cleaner.raiseFrequency(slot) }
+        if Slot.frequency(slot.pointee) < Slot.frequencyMax { cleaner.raiseFrequency(slot, items) }
     }
 }

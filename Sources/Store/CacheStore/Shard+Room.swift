@@ -4,9 +4,9 @@ import ClusterCore
 extension Shard {
     /// Makes sure that a record of that size can be appended to a pool. False if there is no room to be made.
     @inline(__always)
-    mutating func makeRoom(_ bytes: Int, pool: Slot.Kind, expiry: UInt32, now: Now) -> Bool {
+    mutating func makeRoom(_ bytes: Int, at place: Place, now: Now) -> Bool {
         if items.segments.freeCount < Cleaner.lowWater { cleaner.keepAhead(of: bytes, &items, now: now) }
-        return items.segments.freeCount > Cleaner.reserve || items.hasRoom(bytes, pool: pool, expiry: expiry, now: now)
+        return items.segments.freeCount > Cleaner.reserve || items.hasRoom(bytes, at: place, now: now)
             || makeFree(1, now: now)
     }
 

@@ -80,16 +80,8 @@ extension Shard {
     ) -> Bool {
         let record = items.record(slot.pointee)
         guard record.kind == .item, record.isPlain, (record.expiry == 0) == (draft.expiry == 0) else { return false }
-        let oldBytes = record.byteCount
-        guard bytes <= oldBytes else { return false }
-        record.write(draft, unixSeconds: now.unixSeconds)
-        if bytes < oldBytes {
-            items.segments.fill(
-                Slot.location(slot.pointee) &+ UInt64(bytes / Record.unitBytes),
-                bytes: oldBytes &- bytes
-            )
-            items.resize(hash, draft.key, to: bytes, from: oldBytes)
-        }
+        guard bytes <= record.byteCount else { return false }
+        items.overwrite(Slot.location(slot.pointee), with: draft, hash: hash, unixSeconds: now.unixSeconds)
         return true
     }
 
@@ -102,17 +94,17 @@ extension Shard {
         over old: SlotPointer?,
         now: Now
     ) -> Bool {
-        var (draft, bytes, pool) = (draft, draft.byteCount, pool)
+        var (draft, bytes, place) = (draft, draft.byteCount, items.place(of: draft.key, in: pool, expiry: draft.expiry))
         if let old, !Slot.isTombstone(old.pointee) {
             // An overwrite is no read: the item keeps its pool and its frequency.
-            if Slot.isMain(old.pointee) { pool = .main }
-        } else if items.counters.evictions > 0, cleaner.admits(hash, bytes: bytes, version: draft.version) {
-            pool = .main
+            if Slot.isMain(old.pointee) { place.pool = .main }
+        } else if items.counters.evictions > 0, cleaner.admits(hash, to: place, bytes: bytes, version: draft.version) {
+            place.pool = .main
             items.counters.ghostHits &+= 1
         }
         if old == nil { makeRoomInIndex(hash, now: now) }
         let growth = compresses && compression == .always ? Compressor.growthBytesMax : 0
-        guard makeRoom(bytes &+ growth, pool: pool, expiry: draft.expiry, now: now) else { return false }
+        guard makeRoom(bytes &+ growth, at: place, now: now) else { return false }
         // Making room may have moved or evicted the old item.
         let slot = items.locate(hash, draft.key)
         if slot == nil, items.index.isFull(hash) { return false }
@@ -121,17 +113,17 @@ extension Shard {
             (draft.first, draft.second) = (block.bytes, UnsafeRawBufferPointer(start: nil, count: 0))
             (draft.isCompressed, bytes) = (true, draft.byteCount)
         }
-        guard let location = items.append(bytes, pool: pool, expiry: draft.expiry, now: now) else { return false }
+        guard let location = items.append(bytes, at: place, now: now) else { return false }
         items.write(draft, at: location, unixSeconds: now.unixSeconds)
         items.counters.totalItems &+= 1
         guard let slot, Slot.isInMemory(slot.pointee) else {
             if let slot { items.unlink(slot, hash) }
-            items.link(hash, draft.key, pool, location, bytes)
+            items.link(hash, draft.key, place.pool, location, bytes)
             return true
         }
         let before = slot.pointee
         items.resize(hash, draft.key, to: bytes, from: items.bytes(of: items.record(before)))
-        slot.pointee = Slot.moved(before, kind: pool, frequency: Slot.frequency(before), location: location)
+        slot.pointee = Slot.moved(before, kind: place.pool, frequency: Slot.frequency(before), location: location)
         items.release(Slot.location(before), withChunks: true)
         return true
     }
@@ -156,23 +148,22 @@ extension Shard {
         guard mayHold(valueBytes: content.valueBytes) else { return false }
         let chunkCount = items.layout.chunkCount(valueBytes: content.valueBytes)
         let tableBytes = Record.tableHeaderBytes + chunkCount * Record.tableEntryBytes
-        var wasMain = content.pool == .main
+        var place = items.place(of: content.key, in: content.pool, expiry: content.expiry)
         var hasReplaced = false
         var frequency: UInt8 = 0
         if let old {
             if !Slot.isTombstone(old.pointee) {
-                wasMain = Slot.isMain(old.pointee)
+                place.pool = Slot.isMain(old.pointee) ? .main : .small
                 frequency = Slot.frequency(old.pointee)
                 hasReplaced = true
                 items.unlink(old, content.hash)
             }
         } else if items.counters.evictions > 0,
-            cleaner.admits(content.hash, bytes: content.draft.byteCount, version: content.version)
+            cleaner.admits(content.hash, to: place, bytes: content.draft.byteCount, version: content.version)
         {
-            wasMain = true
+            place.pool = .main
             items.counters.ghostHits &+= 1
         }
-        let pool: Slot.Kind = wasMain ? .main : .small
         // Freeing may take the extents of an empty page, and the index may then take one of the freed segments.
         let segmentCount = items.layout.segmentCount(valueBytes: content.valueBytes)
         let hasRoom = makeFree(segmentCount, now: now)
@@ -190,8 +181,7 @@ extension Shard {
                 let block = compresses ? compress(start..<(start + count), of: draft) : nil
                 let partBytes = block?.bytes.count ?? count
                 let chunkBytes = Record.round(ChunkRecord.headerBytes + partBytes)
-                guard
-                    let location = items.append(chunkBytes, pool: pool, expiry: content.expiry, now: now)
+                guard let location = items.append(chunkBytes, at: place, now: now)
                 else { preconditionFailure("no room for chunk \(chunk) of \(chunkCount), though it was made") }
                 let record = ChunkRecord(items.segments.record(location).raw)
                 record.write(partBytes: partBytes, index: chunk, hash: content.hash)
@@ -213,7 +203,7 @@ extension Shard {
             draft.second = UnsafeRawBufferPointer(start: nil, count: 0)
             draft.isChunked = true
             let head = draft.byteCount
-            guard let location = items.append(head, pool: pool, expiry: content.expiry, now: now) else {
+            guard let location = items.append(head, at: place, now: now) else {
                 preconditionFailure("no room for the head of \(chunkCount) chunks, though it was made")
             }
             items.write(draft, at: location, unixSeconds: now.unixSeconds)
@@ -224,7 +214,7 @@ extension Shard {
                 return false
             }
             items.counters.totalItems &+= 1
-            items.link(content.hash, content.key, pool, location, head + bytes, frequency: frequency)
+            items.link(content.hash, content.key, place.pool, location, head + bytes, frequency: frequency)
             return true
         }
     }
@@ -295,11 +285,11 @@ extension Shard {
             if let start = copy.baseAddress { memcpy(start, record.keyStart, record.keyBytes) }
             let key = UnsafeRawBufferPointer(rebasing: copy[..<record.keyBytes])
             let pool: Slot.Kind = Slot.isMain(slot.pointee) ? .main : .small
-            let bytesMax = record.byteCount + 8
+            let (place, bytesMax) = (items.place(of: key, in: pool, expiry: state.expiry), record.byteCount + 8)
             // Demoted now, the item would be missed although it stays.
             if items.disk != nil { cleaner.sparedHash = hash }
             defer { cleaner.sparedHash = nil }
-            guard makeRoom(bytesMax, pool: pool, expiry: state.expiry, now: now), let slot = items.locate(hash, key),
+            guard makeRoom(bytesMax, at: place, now: now), let slot = items.locate(hash, key),
                 Slot.isInMemory(slot.pointee)
             else {
                 return nil
@@ -318,7 +308,7 @@ extension Shard {
                 isCompressed: old.isCompressed
             )
             let bytes = draft.byteCount
-            guard let location = items.append(bytes, pool: pool, expiry: state.expiry, now: now) else { return nil }
+            guard let location = items.append(bytes, at: place, now: now) else { return nil }
             items.write(draft, at: location, unixSeconds: old.lastAccess)
             items.resize(hash, key, to: bytes, from: old.byteCount)
             let before = slot.pointee

@@ -77,7 +77,7 @@ public struct Shard: ~Copyable {
         self.slices = slices
         (configuration, evenSegmentCount, tableBytes) = (pool.configuration, pool.evenShare, pool.tableBytes)
         items = ItemTable(slices: slices, pool: pool, image: image?.shards[number], hash: hash)
-        cleaner = Cleaner(pool: pool, shard: number)
+        cleaner = Cleaner(pool: pool, shard: number, map: items.ledger.map)
         tombstones = TombstoneLog(pool)
         if items.segments.count > 0 { cleaner.resume(&items) }
     }
@@ -121,7 +121,7 @@ public struct Shard: ~Copyable {
         statistics.indexBytes = items.index.byteCount
         (statistics.diskItems, statistics.diskBytes) = (items.stubs.count, items.stubs.diskBytes)
         statistics.stubBytes = items.stubs.bytes
-        statistics.smallPoolBytes = items.segments.small.count * segmentBytes
+        statistics.smallPoolBytes = items.segments.smallCount * segmentBytes
         statistics.compression = items.compressor.statistics
         statistics.deadBytes =
             (used - items.segments.index.count) * segmentBytes - items.itemBytes - items.tombstoneBytes
@@ -199,7 +199,7 @@ public struct Shard: ~Copyable {
     @inline(__always)
     mutating func raiseFrequency(_ slot: SlotPointer, _ hash: UInt64) {
         guard Slot.frequency(slot.pointee) < Slot.frequencyMax else { return }
-        cleaner.raiseFrequency(slot)
+        cleaner.raiseFrequency(slot, items)
         if !accesses.record(hash) { items.counters.accessesDropped &+= 1 }
     }
 

@@ -80,9 +80,13 @@ public struct StoreStatistics: Counts, Hashable {
     mutating func countEviction(of record: Record, now: Now) {
         evictions &+= 1
         if record.isStub { diskEvictions &+= 1 } else if !record.isFetched { evictedUnfetched &+= 1 }
-        // A version begins with the time of its write, by a clock that may be ahead of this one.
-        let age = now.unixMilliseconds - min(now.unixMilliseconds, record.version >> 16)
+        let age = record.ageMilliseconds(now)
         evictedAges.replace(with: evictedAges &+ 1, where: Self.evictedAgeBounds .>= age)
         evictedMilliseconds &+= age
     }
+}
+
+extension Record {
+    /// How long ago it was written. A version begins with that time, by a clock that may be ahead of this one.
+    func ageMilliseconds(_ now: Now) -> UInt64 { now.unixMilliseconds - min(now.unixMilliseconds, version >> 16) }
 }

@@ -56,7 +56,7 @@ extension Shard {
         items.counters.diskHits &+= 1
         raiseFrequency(slot, hash)
         if Slot.frequency(slot.pointee) == record.inheritedFrequency { raiseFrequency(slot, hash) }
-        guard cleaner.ghosts.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
+        guard cleaner.policies[0].ghosts.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
             items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none
         else { return }
         promote(record, isRead: true, now: now)

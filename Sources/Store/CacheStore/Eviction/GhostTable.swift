@@ -1,3 +1,5 @@
+import ClusterCore
+
 /// What is known of an evicted key.
 struct Ghost: OptionSet {
     let rawValue: UInt16
@@ -50,6 +52,15 @@ struct GhostTable {
     func limited(to count: Int) -> GhostTable {
         GhostTable(words: words, setCount: min(setCount, max(1, count / Self.setGhosts)))
     }
+
+    /// A part of the memory as a table of its own, with at least one set.
+    func part(permille: Range<Int>) -> GhostTable {
+        let start = setCount * permille.lowerBound / Reservation.whole
+        let end = max(start + 1, setCount * permille.upperBound / Reservation.whole)
+        return GhostTable(words: words + start * Self.setWords, setCount: end - start)
+    }
+
+    func removeAll() { words.update(repeating: 0, count: setCount * Self.setWords) }
 
     private init(words: UnsafeMutablePointer<UInt16>, setCount: Int) { (self.words, self.setCount) = (words, setCount) }
 

@@ -79,6 +79,12 @@ public struct MiniatureCache: Sendable {
         enqueue(item, hash)
     }
 
+    /// Makes room for another cache that shares the memory.
+    public mutating func evictOne(unixSeconds: UInt32) {
+        let count = items.count
+        while count > 0, items.count == count { cleanOne(unixSeconds) }
+    }
+
     public mutating func touch(_ hash: UInt64, expiry: UInt32) { items[hash]?.expiry = expiry }
 
     public mutating func delete(_ hash: UInt64) { _ = remove(hash) }

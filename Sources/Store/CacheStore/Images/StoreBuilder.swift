@@ -12,6 +12,7 @@ struct StoreBuilder: ~Copyable {
     init(
         slices: [SliceRow],
         flushRules: [FlushRulesImage.Entry] = [],
+        reservations: ReservationMap = ReservationMap(),
         in memory: any MemorySource,
         _ configuration: StoreConfiguration,
         shardCount: Int,
@@ -26,6 +27,7 @@ struct StoreBuilder: ~Copyable {
         shards = .allocate(capacity: shardCount)
         for (number, range) in ranges.enumerated() {
             (shards + number).initialize(to: Shard(slices: range, number: number, of: pool, image: image, hash: hash))
+            shards[number].reservations = reservations
         }
     }
 

@@ -72,6 +72,7 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
         store = StoreBuilder(
             slices: slices,
             flushRules: old.shards.flatMap(\.flushRules),
+            reservations: old.shards[0].ledger.map,
             in: memory,
             configuration,
             shardCount: shardCount,
@@ -87,33 +88,39 @@ private struct StoreCopier<Arena: ArenaReader>: ~Copyable {
         return image
     }
 
-    /// The segments to copy: the stubs, the tombstones, the main pools, and then the small pools. The shards take turns, oldest
-    /// first.
+    /// The segments to copy: the stubs, the tombstones, and for each reservation its main pools and then its small pools. The
+    /// shards take turns, oldest first.
     func plan() -> [(shard: Int, segment: Int)] {
-        func segments(_ role: SegmentRow.Role) -> [(shard: Int, segment: Int)] {
-            old.shards.enumerated().flatMap { shard, image in
-                let list = image.segments.filter { $0.row.role == role }
-                return list.enumerated().map { (Double($0 + 1) / Double(list.count), shard, Int($1.number)) }
-            }.sorted { $0 < $1 }.map { ($0.1, $0.2) }
-        }
-        func bytes(_ list: some Sequence<(shard: Int, segment: Int)>) -> Int {
-            list.reduce(0) { $0 + Int(rows[$1.shard][$1.segment].live) }
-        }
-        let (pool, stubs) = (store.pool, segments(.stubs))
-        var (main, small) = (segments(.main)[...], segments(.small)[...])
-        let room = min(pool.capacity * pool.layout.segmentBytes, limit?.bytes ?? .max)
+        let (map, stubs) = (old.shards[0].ledger.map, segments(.stubs))
+        var main = (0..<map.count).map { segments(.main, of: $0)[...] }
+        var small = (0..<map.count).map { segments(.small, of: $0)[...] }
+        var (mainBytes, smallBytes) = (main.map { bytes($0) }, small.map { bytes($0) })
+        let room = min(store.pool.capacity * store.pool.layout.segmentBytes, limit?.bytes ?? .max)
         // Slightly more is copied than fits, and the new store evicts the rest.
-        var excess = bytes(stubs) + bytes(main) + bytes(small) - room
-        let smallMin = room / 10
-        var smallBytes = bytes(small)
-        while excess > 0, let next = smallBytes > smallMin || main.isEmpty ? small.popFirst() : main.popFirst() {
-            let row = rows[next.shard][next.segment]
-            excess -= Int(row.live)
-            if row.role == .small { smallBytes -= Int(row.live) }
+        var excess = bytes(stubs) + mainBytes.reduce(0, +) + smallBytes.reduce(0, +) - room
+        func held(_ number: Int) -> Int { mainBytes[number] + smallBytes[number] }
+        while excess > 0, let number = map.fullest(bytes: { held($0) > 0 ? held($0) : nil }) {
+            let smallMin = room / 10 * map.permille(of: number) / Reservation.whole
+            let isSmall = smallBytes[number] > smallMin || main[number].isEmpty
+            let freed = bytes([isSmall ? small[number].removeFirst() : main[number].removeFirst()])
+            if isSmall { smallBytes[number] -= freed } else { mainBytes[number] -= freed }
+            excess -= freed
         }
         // A limit leaves out what comes last.
         let first = limit != nil && old.diskIndexBytes > room ? Array(stubs.reversed()) : stubs
-        return first + segments(.tombstones) + main + small
+        let order = (0..<map.count).sorted { held($0) * map.permille(of: $1) < held($1) * map.permille(of: $0) }
+        return first + segments(.tombstones) + order.flatMap { main[$0] + small[$0] }
+    }
+
+    private func segments(_ role: SegmentRow.Role, of reservation: Int = 0) -> [(shard: Int, segment: Int)] {
+        old.shards.enumerated().flatMap { shard, image in
+            let list = image.segments.filter { $0.row.role == role && $0.row.reservation == reservation }
+            return list.enumerated().map { (Double($0 + 1) / Double(list.count), shard, Int($1.number)) }
+        }.sorted { $0 < $1 }.map { ($0.1, $0.2) }
+    }
+
+    private func bytes(_ list: some Sequence<(shard: Int, segment: Int)>) -> Int {
+        list.reduce(0) { $0 + Int(rows[$1.shard][$1.segment].live) }
     }
 
     mutating func copy(_ number: Int, of shard: Int, now: Now) throws(MalformedBytes) {

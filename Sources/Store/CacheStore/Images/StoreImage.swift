@@ -19,7 +19,7 @@ struct SegmentImage: Sendable {
         (row.block, row.used, row.live) = (try reader.integer(), try reader.integer(), try reader.integer())
         (row.expiry, row.freeExtent, row.openedAt) = (try reader.integer(), try reader.integer(), try reader.integer())
         guard let role = SegmentRow.Role(rawValue: try reader.integer()), role != .free else { throw MalformedBytes() }
-        (row.role, row.isExpiring) = (role, try reader.integer(UInt8.self) != 0)
+        (row.role, row.group) = (role, try reader.integer())
         self.row = row
     }
 
@@ -32,14 +32,14 @@ struct SegmentImage: Sendable {
         buffer.appendInteger(row.freeExtent)
         buffer.appendInteger(row.openedAt)
         buffer.append(row.role.rawValue)
-        buffer.append(row.isExpiring ? 1 : 0 as UInt8)
+        buffer.append(row.group)
     }
 }
 
 /// A shard's state outside the arena. Counters, ghosts and the reports for other nodes are left out.
 public struct ShardImage: Sendable {
     var slices: [SliceRow]
-    /// Segments of one role are in the order in which they were opened.
+    /// Segments of one role and reservation are in the order in which they were opened.
     var segments: [SegmentImage]
     /// None for an empty index.
     var pages: [Page]
@@ -47,6 +47,7 @@ public struct ShardImage: Sendable {
     var stubs = StubCounts()
     var compression: CompressionImage?
     var flushRules: [FlushRulesImage.Entry] = []
+    var ledger = ReservationLedger()
 
     /// For the control of the rule `checkpointsFlushRules`.
     package mutating func removeFlushRules() { flushRules = [] }
@@ -54,6 +55,7 @@ public struct ShardImage: Sendable {
     /// The optional fields. Release 0.5 refuses an image that has any, so they need cluster version 5.
     private enum Field: UInt8 {
         case flushRules = 1
+        case reservations = 2
     }
 
     /// Each field that is set, as its tag and a block.
@@ -64,6 +66,7 @@ public struct ShardImage: Sendable {
             buffer.appendBlock(body)
         }
         if !flushRules.isEmpty { append(.flushRules) { FlushRulesImage.append(flushRules, to: &$0) } }
+        if !ledger.map.isEmpty { append(.reservations) { ledger.append(to: &$0) } }
         return buffer.array()
     }
 
@@ -74,6 +77,7 @@ public struct ShardImage: Sendable {
             var content = ByteReader(try reader.block())
             switch field {
             case .flushRules: flushRules = try FlushRulesImage.read(&content)
+            case .reservations: ledger = try ReservationLedger(&content)
             }
         }
     }
@@ -156,6 +160,8 @@ public struct StoreImage: Sendable {
             if let optional { try shard.readOptionalFields(optional) }
             var segments = ByteReader(try fields.block())
             while segments.remaining > 0 { shard.segments.append(try SegmentImage(&segments)) }
+            let count = shard.ledger.map.count
+            guard shard.segments.allSatisfy({ $0.row.reservation < count }) else { throw MalformedBytes() }
             if fields.remaining > 0 {
                 (shard.stubs.count, shard.stubs.bytes) = (try fields.integer(), try fields.integer())
                 shard.stubs.diskBytes = try fields.integer()

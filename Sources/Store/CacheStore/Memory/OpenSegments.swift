@@ -1,119 +1,149 @@
 import ClusterCore
 
+/// What decides the segment of an item's records.
+struct Place {
+    var pool: Slot.Kind
+    var reservation: Int
+    /// Unix seconds; 0 is never.
+    var expiry: UInt32
+}
+
 /// The segments of a shard to which records are appended.
 struct OpenSegments {
-    /// The open segments of the small or the main pool.
+    /// The open segments of a reservation's small or main pool.
     private struct Pool {
         /// The segment for items that never expire.
         var lasting = SegmentTable.none
         var windows: OpenWindows
+
+        func forEachSegment(_ body: (UInt32) -> Void) {
+            if lasting != SegmentTable.none { body(lasting) }
+            for index in 0..<windows.count { body(windows[index].segment) }
+        }
     }
 
-    /// `1 / expiringShare` of a shard's segments, and at least a few, may be open for items that expire.
+    /// `1 / expiringShare` of a reservation's segments, and at least a few, may be open for items that expire.
     private static let expiringShare = 16
     private static let expiringMin = 3
 
-    private let pools = UnsafeMutablePointer<Pool>.allocate(capacity: 2)
-    private let windowsMax: Int
-    private var windowCount = 0
+    private let segmentCount: Int
+    /// For each reservation, the small pool and then the main pool.
+    private var pools: UnsafeMutableBufferPointer<Pool>
     private(set) var tombstones = SegmentTable.none
     private var stubs = SegmentTable.none
     /// Opened before `stubs` is full, so that a demotion never lacks a free segment.
     private var nextStubs = SegmentTable.none
 
     /// - Parameter segmentCount: the usual size of the shard.
-    init(segmentCount: Int) {
-        windowsMax = max(Self.expiringMin, segmentCount / Self.expiringShare)
-        for pool in 0..<2 { (pools + pool).initialize(to: Pool(windows: OpenWindows(capacity: windowsMax))) }
+    init(segmentCount: Int, map: ReservationMap) {
+        (self.segmentCount, pools) = (segmentCount, Self.makePools(segmentCount: segmentCount, map: map))
+    }
+
+    private static func makePools(segmentCount: Int, map: ReservationMap) -> UnsafeMutableBufferPointer<Pool> {
+        let pools = UnsafeMutableBufferPointer<Pool>.allocate(capacity: 2 * map.count)
+        for index in pools.indices {
+            let share = segmentCount * map.permille(of: index / 2) / Reservation.whole
+            let windows = OpenWindows(capacity: max(expiringMin, share / expiringShare))
+            pools.initializeElement(at: index, to: Pool(windows: windows))
+        }
+        return pools
     }
 
     func deallocate() {
-        for pool in 0..<2 { pools[pool].windows.deallocate() }
+        for pool in pools { pool.windows.deallocate() }
         pools.deallocate()
     }
 
+    /// Closes the segments of all pools, and continues with those of other reservations.
+    mutating func divide(by map: ReservationMap, _ segments: inout SegmentTable) {
+        for pool in pools { pool.forEachSegment { segments.close($0) } }
+        deallocate()
+        pools = Self.makePools(segmentCount: segmentCount, map: map)
+    }
+
+    /// The room that is left in a reservation's open segments.
+    func unusedBytes(of reservation: Int, _ segments: SegmentTable) -> Int {
+        var bytes = 0
+        for pool in pools[(2 * reservation)...(2 * reservation + 1)] {
+            pool.forEachSegment { bytes += segments.segmentBytes - Int(segments.rows[Int($0)].used) }
+        }
+        return bytes
+    }
+
     @inline(__always)
-    private func open(_ pool: Slot.Kind) -> UnsafeMutablePointer<Pool> { pools + (pool == .main ? 1 : 0) }
+    private func open(_ pool: Slot.Kind, _ reservation: Int) -> UnsafeMutablePointer<Pool> {
+        // There are always at least two pools.
+        pools.baseAddress.unsafelyUnwrapped + (2 &* reservation &+ (pool == .main ? 1 : 0))
+    }
 
     /// The window of a pool for an item that expires then; nil if it should have a new one.
     ///
     /// An open segment is half empty on average. With fewer of them, windows are wider, and expired items wait longer. The
     /// square root of twice the segments that hold such items makes the two losses equal.
     @inline(__always)
-    private func window(_ pool: Slot.Kind, _ expiry: UInt32, _ expiringCount: Int, _ now: Now) -> Int? {
-        let balanced = Int(Double(2 &* expiringCount).squareRoot())
-        let mayAdd = windowCount < min(max(Self.expiringMin, balanced), windowsMax)
-        return open(pool).pointee.windows.index(for: expiry, now: now.unixSeconds, mayAdd: mayAdd)
+    private func window(_ place: Place, _ segments: SegmentTable, _ now: Now) -> Int? {
+        let balanced = Int(Double(2 &* segments.pools(of: place.reservation).expiringCount).squareRoot())
+        let (small, main) = (open(.small, place.reservation), open(.main, place.reservation))
+        let countMax = min(max(Self.expiringMin, balanced), small.pointee.windows.capacity)
+        let mayAdd = small.pointee.windows.count &+ main.pointee.windows.count < countMax
+        let windows = (place.pool == .main ? main : small).pointee.windows
+        return windows.index(for: place.expiry, now: now.unixSeconds, mayAdd: mayAdd)
     }
 
-    /// The open segment for an item that expires then, or `none`.
-    func segment(_ pool: Slot.Kind, expiry: UInt32, expiringCount: Int, now: Now) -> UInt32 {
-        if expiry == 0 { return open(pool).pointee.lasting }
-        return window(pool, expiry, expiringCount, now).map { open(pool).pointee.windows[$0].segment }
-            ?? SegmentTable.none
+    /// The open segment for a record, or `none`.
+    func segment(_ place: Place, _ segments: SegmentTable, now: Now) -> UInt32 {
+        let open = open(place.pool, place.reservation)
+        if place.expiry == 0 { return open.pointee.lasting }
+        return window(place, segments, now).map { open.pointee.windows[$0].segment } ?? SegmentTable.none
     }
 
-    /// Takes bytes at the end of the pool's open segment for an expiry time, or of a free one. Nil if there is no room.
-    mutating func append(
-        _ bytes: Int,
-        pool: Slot.Kind,
-        expiry: UInt32,
-        _ segments: inout SegmentTable,
-        now: Now
-    ) -> UInt64? {
-        let open = open(pool)
+    /// Takes bytes at the end of the open segment for a record, or of a free one. Nil if there is no room.
+    mutating func append(_ bytes: Int, at place: Place, _ segments: inout SegmentTable, now: Now) -> UInt64? {
+        let (open, expiry) = (open(place.pool, place.reservation), place.expiry)
         if expiry == 0 {
             let lasting = open.pointee.lasting
             if segments.hasRoom(lasting, bytes) { return segments.append(bytes, to: lasting, expiry: expiry) }
             if lasting != SegmentTable.none { close(lasting, &segments) }
-        } else if let index = windowWithRoom(bytes, pool: pool, expiry: expiry, &segments, now: now) {
+        } else if let index = windowWithRoom(bytes, at: place, &segments, now: now) {
             open.pointee.windows.widen(index, to: expiry)
             return segments.append(bytes, to: open.pointee.windows[index].segment, expiry: expiry)
         }
-        guard let segment = segments.open(pool == .main ? .main : .small, isExpiring: expiry != 0, now: now) else {
-            return appendAnywhere(bytes, pool: pool, expiry: expiry, &segments)
+        let role: SegmentRow.Role = place.pool == .main ? .main : .small
+        guard let segment = segments.open(role, reservation: place.reservation, isExpiring: expiry != 0, now: now)
+        else {
+            return appendAnywhere(bytes, at: place, &segments)
         }
-        if expiry == 0 {
-            open.pointee.lasting = segment
-        } else {
-            open.pointee.windows.insert(segment, at: expiry)
-            windowCount &+= 1
-        }
+        if expiry == 0 { open.pointee.lasting = segment } else { open.pointee.windows.insert(segment, at: expiry) }
         return segments.append(bytes, to: segment, expiry: expiry)
     }
 
-    /// The window for an item that expires then, if its segment has room. A full one is closed, and its neighbor may do.
+    /// The window for a record that expires, if its segment has room. A full one is closed, and its neighbor may do.
     private mutating func windowWithRoom(
         _ bytes: Int,
-        pool: Slot.Kind,
-        expiry: UInt32,
+        at place: Place,
         _ segments: inout SegmentTable,
         now: Now
     ) -> Int? {
-        let open = open(pool)
-        guard let index = window(pool, expiry, segments.expiringCount, now) else { return nil }
+        let open = open(place.pool, place.reservation)
+        guard let index = window(place, segments, now) else { return nil }
         let segment = open.pointee.windows[index].segment
         if segments.hasRoom(segment, bytes) { return index }
         close(segment, &segments)
-        guard let other = window(pool, expiry, segments.expiringCount, now),
-            segments.hasRoom(open.pointee.windows[other].segment, bytes)
+        guard let other = window(place, segments, now), segments.hasRoom(open.pointee.windows[other].segment, bytes)
         else { return nil }
         return other
     }
 
-    /// No segment is free, so any open segment of the pool will do.
-    private func appendAnywhere(
-        _ bytes: Int,
-        pool: Slot.Kind,
-        expiry: UInt32,
-        _ segments: inout SegmentTable
-    ) -> UInt64? {
-        let open = open(pool).pointee
-        if segments.hasRoom(open.lasting, bytes) { return segments.append(bytes, to: open.lasting, expiry: expiry) }
-        for index in 0..<open.windows.count where segments.hasRoom(open.windows[index].segment, bytes) {
-            return segments.append(bytes, to: open.windows[index].segment, expiry: expiry)
+    /// No segment is free, so any open segment of the pool will do, or else one of another reservation.
+    private func appendAnywhere(_ bytes: Int, at place: Place, _ segments: inout SegmentTable) -> UInt64? {
+        let count = pools.count / 2
+        var found: UInt32?
+        for distance in 0..<count {
+            open(place.pool, (place.reservation + distance) % count).pointee.forEachSegment {
+                if found == nil, segments.hasRoom($0, bytes) { found = $0 }
+            }
         }
-        return nil
+        return found.map { segments.append(bytes, to: $0, expiry: place.expiry) }
     }
 
     /// Takes bytes for a tombstone. Nil if there is no room.
@@ -152,7 +182,8 @@ struct OpenSegments {
 
     /// Closes a segment, which frees it if it has no live records.
     mutating func close(_ segment: UInt32, _ segments: inout SegmentTable) {
-        let open = open(segments.rows[Int(segment)].role == .main ? .main : .small)
+        let row = segments.rows[Int(segment)]
+        let open = open(row.role == .main ? .main : .small, row.reservation)
         if segment == tombstones {
             tombstones = SegmentTable.none
         } else if segment == stubs {
@@ -161,7 +192,6 @@ struct OpenSegments {
             nextStubs = SegmentTable.none
         } else if let index = open.pointee.windows.index(of: segment) {
             open.pointee.windows.remove(index)
-            windowCount -= 1
         } else {
             precondition(open.pointee.lasting == segment, "segment \(segment) is not where it was opened")
             open.pointee.lasting = SegmentTable.none
@@ -173,7 +203,7 @@ struct OpenSegments {
     mutating func closeEmpty(_ segments: inout SegmentTable) {
         closeIfEmpty(stubs, &segments)
         if stubs == SegmentTable.none { closeIfEmpty(nextStubs, &segments) }
-        for pool in 0..<2 {
+        for pool in pools.indices {
             closeIfEmpty(pools[pool].lasting, &segments)
             for index in (0..<pools[pool].windows.count).reversed() {
                 closeIfEmpty(pools[pool].windows[index].segment, &segments)

@@ -20,7 +20,7 @@ struct OpenWindows {
 
     /// Sorted by time, and not overlapping.
     private let windows: UnsafeMutablePointer<Window>
-    private let capacity: Int
+    let capacity: Int
     private(set) var count = 0
 
     /// A window may be as wide as one part in 2^this of the time that is left, in seconds.

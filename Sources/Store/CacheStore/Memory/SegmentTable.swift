@@ -37,10 +37,22 @@ struct SegmentRow {
     var role = Role.free
     /// Records are still appended to it.
     var isOpen = false
-    /// The segment was opened for items that expire.
-    var isExpiring = false
+    /// What it was opened for: `isExpiring` in the lowest bit, and `reservation` above. Images store this byte.
+    var group: UInt8 = 0
     /// A cursor points into it. A segment of items is then not freed with its last record.
     var hasCursor = false
+
+    /// The segment was opened for items that expire.
+    var isExpiring: Bool {
+        get { group & 1 != 0 }
+        set { group = group & ~1 | (newValue ? 1 : 0) }
+    }
+
+    /// Its number in the `ReservationMap`. It is 0 outside the small and the main pool.
+    var reservation: Int {
+        get { Int(group &>> 1) }
+        set { group = group & 1 | UInt8(newValue) &<< 1 }
+    }
 
     var holdsItems: Bool { role == .small || role == .main || role == .stubs }
 }
@@ -50,6 +62,16 @@ struct SegmentList {
     fileprivate(set) var oldest = SegmentTable.none
     fileprivate(set) var newest = SegmentTable.none
     fileprivate(set) var count = 0
+}
+
+/// The segments of one reservation.
+struct SegmentPools {
+    fileprivate(set) var small = SegmentList()
+    fileprivate(set) var main = SegmentList()
+    /// Those that were opened for items that expire.
+    fileprivate(set) var expiringCount = 0
+
+    var oldest: [UInt32] { [small.oldest, main.oldest] }
 }
 
 /// Translates a shard's offsets, which count through its segments by number, into addresses. Valid until the shard gets
@@ -94,14 +116,12 @@ struct SegmentTable {
     private(set) var count = 0
     private(set) var freeCount = 0
     private var firstFree = Self.none
-    private(set) var small = SegmentList()
-    private(set) var main = SegmentList()
+    /// By reservation.
+    private let pools = UnsafeMutablePointer<SegmentPools>.allocate(capacity: ReservationMap.countMax)
     private(set) var tombstones = SegmentList()
     private(set) var index = SegmentList()
     private(set) var stubs = SegmentList()
 
-    /// Segments that were opened for items that expire.
-    private(set) var expiringCount = 0
     /// Bytes of fillers.
     private(set) var gapBytes = 0
     /// No segment can have expired before this second.
@@ -117,12 +137,24 @@ struct SegmentTable {
         addresses = SegmentAddresses(starts: .allocate(capacity: rowCapacity), segmentBytes: segmentBytes)
         // A prefetch may translate the location of an empty slot.
         addresses.starts.initialize(to: firstBlock)
+        pools.initialize(repeating: SegmentPools(), count: ReservationMap.countMax)
     }
 
     func deallocate() {
+        deallocateRows()
+        pools.deallocate()
+    }
+
+    private func deallocateRows() {
         rows.deallocate()
         addresses.starts.deallocate()
     }
+
+    @inline(__always)
+    func pools(of reservation: Int) -> SegmentPools { pools[reservation] }
+
+    /// The segments in the small pools of all reservations.
+    var smallCount: Int { (0..<ReservationMap.countMax).reduce(0) { $0 + pools[$1].small.count } }
 
     // MARK: Locations
 
@@ -190,7 +222,7 @@ struct SegmentTable {
             rows.initialize(from: old.rows, count: rowCount)
             addresses = SegmentAddresses(starts: .allocate(capacity: rowCapacity), segmentBytes: segmentBytes)
             addresses.starts.initialize(from: old.addresses.starts, count: rowCount)
-            old.deallocate()
+            old.deallocateRows()
         }
         (rows + rowCount).initialize(repeating: SegmentRow(), count: newCount - rowCount)
         (addresses.starts + rowCount).initialize(repeating: firstBlock, count: newCount - rowCount)
@@ -207,13 +239,12 @@ struct SegmentTable {
     }
 
     /// Takes a free segment to append records to; nil if there is none.
-    mutating func open(_ role: SegmentRow.Role, isExpiring: Bool, now: Now) -> UInt32? {
+    mutating func open(_ role: SegmentRow.Role, reservation: Int = 0, isExpiring: Bool, now: Now) -> UInt32? {
         guard let segment = takeFree() else { return nil }
         let block = rows[Int(segment)].block
-        link(
-            segment,
-            SegmentRow(openedAt: now.unixMilliseconds, block: block, role: role, isOpen: true, isExpiring: isExpiring)
-        )
+        var row = SegmentRow(openedAt: now.unixMilliseconds, block: block, role: role, isOpen: true)
+        (row.reservation, row.isExpiring) = (reservation, isExpiring)
+        link(segment, row)
         // Stubs of all expiry times share a segment.
         if role == .stubs { rows[Int(segment)].expiry = .max }
         return segment
@@ -230,12 +261,12 @@ struct SegmentTable {
     mutating func release(_ segment: UInt32) {
         let row = rows[Int(segment)]
         precondition(row.live == 0 && !row.isOpen, "segment \(segment) is open or still holds \(row.live) bytes")
-        change(row.role) { list, rows in
+        changeList(of: row) { list, rows in
             if row.next == Self.none { list.newest = row.previous } else { rows[Int(row.next)].previous = row.previous }
             if row.previous == Self.none { list.oldest = row.next } else { rows[Int(row.previous)].next = row.next }
             list.count -= 1
         }
-        if row.isExpiring { expiringCount -= 1 }
+        if row.isExpiring { pools[row.reservation].expiringCount -= 1 }
         if row.holdsItems { gapBytes -= Int(row.used) }
         addFree(segment)
     }
@@ -257,27 +288,53 @@ struct SegmentTable {
     /// Makes a segment the newest of its role.
     private mutating func link(_ segment: UInt32, _ row: SegmentRow) {
         rows[Int(segment)] = row
-        change(row.role) { list, rows in
+        changeList(of: row) { list, rows in
             (rows[Int(segment)].previous, rows[Int(segment)].next) = (list.newest, Self.none)
             if list.newest == Self.none { list.oldest = segment } else { rows[Int(list.newest)].next = segment }
             list.newest = segment
             list.count += 1
         }
-        if row.isExpiring { expiringCount += 1 }
+        if row.isExpiring { pools[row.reservation].expiringCount += 1 }
     }
 
-    private mutating func change(
-        _ role: SegmentRow.Role,
+    private mutating func changeList(
+        of row: SegmentRow,
         _ body: (inout SegmentList, UnsafeMutablePointer<SegmentRow>) -> Void
     ) {
-        switch role {
-        case .small: body(&small, rows)
-        case .main: body(&main, rows)
+        switch row.role {
+        case .small: body(&pools[row.reservation].small, rows)
+        case .main: body(&pools[row.reservation].main, rows)
         case .tombstones: body(&tombstones, rows)
         case .index: body(&index, rows)
         case .stubs: body(&stubs, rows)
         case .free: preconditionFailure("a free segment is in no list")
         }
+    }
+
+    /// Gives each segment of items the number at the index of its present one. Pools that are joined are in order of age.
+    mutating func renumberReservations(_ numbers: [Int]) {
+        let listed = poolLists.flatMap(members).enumerated()
+        let all = listed.map { (rows[Int($1)].openedAt, $0, $1) }.sorted { $0 < $1 }
+        pools.update(repeating: SegmentPools(), count: ReservationMap.countMax)
+        for (_, _, segment) in all {
+            var row = rows[Int(segment)]
+            row.reservation = numbers[row.reservation]
+            link(segment, row)
+        }
+    }
+
+    private var poolLists: [SegmentList] {
+        (0..<ReservationMap.countMax).flatMap { [pools[$0].small, pools[$0].main] }
+    }
+
+    /// The oldest first.
+    private func members(of list: SegmentList) -> [UInt32] {
+        var (members, segment) = ([UInt32](), list.oldest)
+        while segment != Self.none {
+            members.append(segment)
+            segment = rows[Int(segment)].next
+        }
+        return members
     }
 
     // MARK: Records
@@ -341,12 +398,12 @@ struct SegmentTable {
     // MARK: Candidates for cleaning
 
     /// The milliseconds since the oldest segment of each pool was opened; nil for an empty pool.
-    func ages(_ now: Now) -> (small: UInt64?, main: UInt64?) {
+    func ages(of reservation: Int, _ now: Now) -> (small: UInt64?, main: UInt64?) {
         func age(_ list: SegmentList) -> UInt64? {
             guard list.count > 0 else { return nil }
             return now.unixMilliseconds - min(now.unixMilliseconds, rows[Int(list.oldest)].openedAt)
         }
-        return (age(small), age(main))
+        return (age(pools[reservation].small), age(pools[reservation].main))
     }
 
     @inline(__always)
@@ -390,18 +447,9 @@ struct SegmentTable {
 
     // MARK: Images
 
-    /// The segments in use. Those of one role are in the order in which they were opened.
+    /// The segments in use. Those of one list are in the order in which they were opened.
     var image: [SegmentImage] {
-        var image: [SegmentImage] = []
-        image.reserveCapacity(count - freeCount)
-        for list in [small, main, tombstones, index, stubs] {
-            var segment = list.oldest
-            while segment != Self.none {
-                if let used = SegmentImage(number: segment, rows[Int(segment)]) { image.append(used) }
-                segment = rows[Int(segment)].next
-            }
-        }
-        return image
+        (poolLists + [tombstones, index, stubs]).flatMap(members).compactMap { SegmentImage(number: $0, rows[Int($0)]) }
     }
 
     /// Takes over segments. The table must be empty.
