@@ -89,6 +89,17 @@ import Testing
         #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
     }
 
+    @Test func `the last disk to recover from a shared stall is not slow`() {
+        var (board, slow, fast) = (HealthBoard(), SicknessReport(), SicknessReport())
+        (slow.disk.busyPercent, slow.disk.microsecondsPerMiB) = (100, .max)
+        (fast.disk.busyPercent, fast.disk.microsecondsPerMiB) = (10, 1000)
+        for node in nodes { board.note(slow, from: node, now: time(0)) }
+        for node in nodes[1...] { board.note(fast, from: node, now: time(1000)) }
+        #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
+        _ = board.report(of: nodes[0], findings: [], disk: slow.disk, now: time(3000))
+        #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .slowDisk)
+    }
+
     @Test func `a node reports at once that its disk has recovered`() {
         var (board, failing) = (HealthBoard(), DiskEvidence())
         failing.isFailing = true

@@ -16,8 +16,10 @@ package struct DiskEvidence: Hashable, Sendable {
     package var isFailing = false
     /// The share of the time in which it was writing.
     package var busyPercent: UInt8 = 0
-    /// What its writes took; 0 if there were none.
+    /// What its writes took; 0 if there were none, and the maximum if one has hung.
     package var microsecondsPerMiB: UInt32 = 0
+
+    package var isSaturated: Bool { busyPercent >= Self.saturatedPercent }
 
     package init() {}
 
@@ -36,7 +38,7 @@ package struct DiskEvidence: Hashable, Sendable {
     package func verdict(among peers: [DiskEvidence]) -> Verdict? {
         if isFailing { return 2 * peers.count(where: \.isFailing) < peers.count ? .failing : nil }
         let costs = peers.map { UInt64($0.microsecondsPerMiB) }.filter { $0 > 0 }.sorted()
-        guard busyPercent >= Self.saturatedPercent, !costs.isEmpty else { return nil }
+        guard isSaturated, !costs.isEmpty else { return nil }
         return UInt64(microsecondsPerMiB) >= Self.slowFactor * costs[costs.count / 2] ? .slow : nil
     }
 }

@@ -36,6 +36,25 @@ import Testing
         #expect(evidence(intervals: 14) { if $0 < 8 { $1.unreadableItems += 1 } } == idle)
     }
 
+    @Test func `a disk that hangs is not slow beside others that have begun to hang`() {
+        func hanging(from start: Int, isStalled: Bool) -> DiskEvidence {
+            evidence { interval, sample in
+                sample.log.isWriting = true
+                if interval >= start {
+                    sample.log.state = isStalled ? .stalled : .working
+                    return
+                }
+                sample.log.writtenBytes += 1 << 20
+                sample.log.writeNanoseconds += 1_000_000
+            }
+        }
+        let (first, later) = (hanging(from: 1, isStalled: true), hanging(from: 7, isStalled: false))
+        let fast = hanging(from: 8, isStalled: false)
+        #expect(first.verdict(among: [later, later]) == nil)
+        #expect(first.verdict(among: [fast, fast]) == .slow)
+        #expect(later.verdict(among: [fast, fast]) == nil)
+    }
+
     @Test func `a saturated disk is slow only if the others write much faster`() {
         let (saturated, fast) = (writing(mebibytes: 50, busyPercent: 100), writing(mebibytes: 50, busyPercent: 10))
         #expect(saturated.verdict(among: [fast, fast]) == .slow)

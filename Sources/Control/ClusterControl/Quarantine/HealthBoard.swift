@@ -16,13 +16,16 @@ struct HealthBoard: Sendable {
     private static let lateAnswersMax = 32
     /// Reports of a fault that the disks share end up to so long after each other.
     private static let diskFailureMilliseconds: UInt64 = 6000
+    private static let saturationMilliseconds: UInt64 = 3000
 
     private var entries: [Entry] = []
     private var lateAnswers: [(node: NodeID, at: Instant)] = []
     /// When each member last reported a failing disk, if that was recently.
     private var diskFailures: [NodeID: Instant] = [:]
+    /// Each member's last report of a saturated disk, if that was recently.
+    private var saturations: [Entry] = []
 
-    var isEmpty: Bool { entries.isEmpty && lateAnswers.isEmpty && diskFailures.isEmpty }
+    var isEmpty: Bool { entries.isEmpty && lateAnswers.isEmpty && diskFailures.isEmpty && saturations.isEmpty }
 
     /// A member was silent while it owed this node a response or an acknowledgement.
     mutating func noteLate(_ node: NodeID, now: Instant) {
@@ -33,6 +36,10 @@ struct HealthBoard: Sendable {
     mutating func note(_ report: SicknessReport, from sender: NodeID, now: Instant) {
         entries.removeAll { $0.sender == sender }
         if report.disk.isFailing { diskFailures[sender] = now }
+        if report.disk.isSaturated {
+            saturations.removeAll { $0.sender == sender }
+            saturations.append(Entry(sender: sender, report: report, at: now))
+        }
         if report != SicknessReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
     }
 
@@ -46,6 +53,7 @@ struct HealthBoard: Sendable {
         entries.removeAll { now.milliseconds(since: $0.at) >= Self.validMilliseconds }
         lateAnswers.removeAll { now.milliseconds(since: $0.at) >= Self.suspicionMilliseconds }
         diskFailures = diskFailures.filter { now.milliseconds(since: $0.value) < Self.diskFailureMilliseconds }
+        saturations.removeAll { now.milliseconds(since: $0.at) >= Self.saturationMilliseconds }
         var report = SicknessReport()
         report.suspect = Self.ranked(lateAnswers.map(\.node)).first
         report.findings = findings
@@ -101,9 +109,11 @@ struct HealthBoard: Sendable {
         guard let disk = entries.first(where: { $0.sender == node })?.report.disk, disk != DiskEvidence() else {
             return nil
         }
-        // Otherwise the last disk to recover from a shared fault would look like the only one that fails.
+        // Otherwise the last disk to recover from a shared fault would look like the only one that fails or is slow.
+        let slow = disk.isFailing ? [] : saturations
+        let reports = slow + entries.filter { entry in !slow.contains { $0.sender == entry.sender } }
         let failed = disk.isFailing ? diskFailures.count { $0.key != node } : 0
-        var others = entries.filter { $0.sender != node && (failed == 0 || diskFailures[$0.sender] == nil) }
+        var others = reports.filter { $0.sender != node && (failed == 0 || diskFailures[$0.sender] == nil) }
             .map(\.report.disk)
         others += repeatElement(disk, count: failed)
         // Members with idle disks send nothing.

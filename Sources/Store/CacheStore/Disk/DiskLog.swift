@@ -80,7 +80,7 @@ public final class DiskLog: @unchecked Sendable {
     /// When a write last completed, or the log was last seen to keep up.
     private var progressAt = Instant.distantFuture
     private var unixMilliseconds: UInt64 = 0
-    /// Only the event counters of this value are maintained.
+    /// Only the event counters and `isWriting` of this value are maintained.
     private var counters = DiskStatistics()
 
     /// - Parameter seed: must differ between all processes that ever use the file.
@@ -310,7 +310,12 @@ public final class DiskLog: @unchecked Sendable {
         locked {
             guard isRunning else { return nil }
             wiping = queue.isEmpty || regions.freeCount < spareRegions ? regions.dead.last : nil
-            guard let wiping else { return queue.take() }
+            guard let wiping else {
+                let write = queue.take()
+                counters.isWriting = write != nil
+                return write
+            }
+            counters.isWriting = true
             let offset = RegionSummary.range(ofRegion: wiping, recordCount: 0, configuration).lowerBound
             return DiskWrite(offset: offset, bytes: UnsafeRawBufferPointer(zeros), syncsFirst: false)
         }
@@ -322,6 +327,7 @@ public final class DiskLog: @unchecked Sendable {
     public func finishWrite(isDone: Bool, nanoseconds: UInt64 = 0, now: Instant) {
         locked {
             counters.writeNanoseconds += nanoseconds
+            counters.isWriting = false
             isFailing = !isDone
             guard isDone else {
                 counters.writeErrors += 1
@@ -345,6 +351,7 @@ public final class DiskLog: @unchecked Sendable {
         locked {
             guard let region = queue.finish().summaryOf else { preconditionFailure("only a summary follows a sync") }
             isFailing = true
+            counters.isWriting = false
             counters.writeErrors += 1
             counters.lostRegions += 1
             regions.lose(region)

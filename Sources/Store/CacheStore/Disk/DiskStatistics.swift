@@ -32,6 +32,8 @@ public struct DiskStatistics: Hashable, Sendable {
     public var writtenBytes: UInt64 = 0
     /// The time that the device has spent on writes and syncs.
     public var writeNanoseconds: UInt64 = 0
+    /// Whether a write is in flight. Its time counts only when it ends.
+    public var isWriting = false
     /// Records by why they were appended: for a write, for a resync, or to free their region.
     public var demotedBytes: UInt64 = 0
     public var resyncBytes: UInt64 = 0

@@ -48,7 +48,12 @@ package struct DiskWatch: Sendable {
         let busy = isStalled ? elapsed : min(elapsed, last.log.writeNanoseconds - first.log.writeNanoseconds)
         let bytes = max(1, last.log.writtenBytes - first.log.writtenBytes)
         evidence.busyPercent = UInt8(busy * 100 / elapsed)
-        evidence.microsecondsPerMiB = UInt32(clamping: busy / 1000 * (1 << 20) / bytes)
+        // Disks that hang together must look alike, whatever each has written before or since.
+        let hasHung = zip(samples, samples.dropFirst()).contains { old, new in
+            new.log.state == .stalled
+                || (old.log.isWriting && new.log.isWriting && new.log.writeNanoseconds == old.log.writeNanoseconds)
+        }
+        evidence.microsecondsPerMiB = hasHung ? .max : UInt32(clamping: busy / 1000 * (1 << 20) / bytes)
         return evidence
     }
 }
