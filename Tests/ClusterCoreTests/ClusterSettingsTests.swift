@@ -45,6 +45,18 @@ import Testing
         #expect(sample.raised(from: .third, to: .fourth, by: settings) == sample)
     }
 
+    @Test func `reservations need cluster version 5, and only a valid list is read`() throws {
+        var settings = sample
+        settings.reservations = try Reservations([
+            Reservation(.tenant("a"), permille: 125), Reservation(.sessions, permille: 30),
+        ])
+        let bytes = encoded(settings, as: .tagged)
+        #expect(Array(bytes.suffix(12)) == [8, 9, 0, 2, 3, 30, 0, 1, 1, 97, 125, 0])
+        #expect(decoded(bytes, as: .tagged) == settings && decoded(bytes.dropLast() + [4], as: .tagged) == nil)
+        #expect(settings.text.hasSuffix(" reserve=sessions=3%,tenant:a=12.5%"))
+        #expect(settings.limited(to: .fourth) == sample)
+    }
+
     @Test func `from cluster version 3 on they are tagged fields`() {
         #expect(encoded(sample, as: .init(.third)) == [4, 1, 1, 0, 2, 2, 1, 0, 1, 3, 2, 0, 0xdc, 5, 4, 1, 0, 32])
     }

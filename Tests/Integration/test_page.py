@@ -96,7 +96,7 @@ class PageTest(Visits):
         page.check("observed")
 
     def test_page_shows_rest_a_killed_node_and_a_lost_majority(self) -> None:
-        cluster = self.cluster()
+        cluster = self.cluster(arguments=("--reserve", "prefix:user:=10%"))
         first = cluster.node("n1")
         self.keep_asking(first)
         page = Browser(self, first)
@@ -105,6 +105,7 @@ class PageTest(Visits):
         page.shows(".chart .whole")
         page.shows("#memory table", "user")
         page.shows("#memory .curve", "now")
+        page.shows("#memory", "prefix:user:")
         self.assertEqual(page.ids(".stones:not(.pale, .hollow)"), ["n1", "n2", "n3"])
         page.tab_to("#key")
         page.type("user:42")

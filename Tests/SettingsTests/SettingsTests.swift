@@ -64,6 +64,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.disable-flush-all", "true", "true"), ("admin.hide-keys", "true", "true"),
     ("admin.prefix-separator", "/", "\"/\""), ("client.disable-watch", "true", "true"),
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
+    ("store.reserve", "sessions=10%", "[\"sessions=10%\"]"),
     ("sessions.prefixes", "login:", "[\"login:\"]"), ("cluster.after-outage", "keep", "\"keep\""),
     ("cache-aside.prefixes", "user:,page:", "[\"user:\", \"page:\"]"), ("cache-aside.wait", "0", "0"),
     ("cache-aside.window", "1m", "\"1m\""), ("cache-aside.max-open-misses", "2000", "2000"),
@@ -94,6 +95,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.replicas == 2)
     #expect(settings.partition == .safe && settings.reads == .nearest)
     #expect(settings.sessions.prefixes == ["login:"] && settings.afterOutage == .keep)
+    #expect(settings.reservations.text == "sessions=10%")
     #expect(settings.fenceDelayMilliseconds == 1500)
     #expect(settings.rereplicationDelaySeconds == 120)
     #expect(settings.finalizeDelaySeconds == 48 * 3600)

@@ -145,6 +145,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var casBits = CASBits.long
     package var cacheAside = CacheAsideSettings()
     package var sessions = SessionPrefixes.standard
+    package var reservations = Reservations()
     /// How many misses of cache-aside keys the process remembers until their refills.
     package var openMissesMax = 131_072
     static let openMissesRange = 1024...16_777_216

@@ -1,3 +1,4 @@
+import Accounts
 package import ClusterCore
 
 /// A value as a layer gave it: text from a flag or the environment, a typed value from the file.
@@ -305,5 +306,57 @@ extension HostAndPort {
                 !label.isEmpty && label.first != "-"
                     && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }
             }
+    }
+}
+
+extension SettingValue {
+    /// Elements such as `tenant:blog=10%`, `prefix:page:=12.5%` and `sessions=10%`.
+    func asReservations() throws(SettingsError) -> Reservations {
+        var list: [Reservation] = []
+        for element in try asList() { list.append(try Self.reservation(element)) }
+        do throws(Reservations.Problem) {
+            return try Reservations(list)
+        } catch {
+            throw SettingsError(Self.text(of: error))
+        }
+    }
+
+    private static func reservation(_ element: String) throws(SettingsError) -> Reservation {
+        // A prefix may contain an equals sign.
+        guard let equals = element.lastIndex(of: "="), let keys = Reservation.Keys(name: String(element[..<equals]))
+        else {
+            throw SettingsError(
+                "'\(element)' is not a reservation: write tenant:NAME=10%, prefix:PREFIX=10% or sessions=10%, without spaces"
+            )
+        }
+        guard let share = Units.percentThousandths(String(element[equals...].dropFirst())), share.isMultiple(of: 100),
+            share <= 100_000
+        else {
+            throw SettingsError(
+                "'\(element)' has no valid share: write a percentage of the memory with at most one decimal, such as 10%"
+            )
+        }
+        switch keys {
+        case .tenant(let name) where !Users.isName(name):
+            throw SettingsError("'\(element)' does not name a tenant: use \(Users.nameRule)")
+        case .prefix(let prefix) where prefix.isEmpty || prefix == CacheAsideSettings.allKeys:
+            throw SettingsError("'\(element)' has no prefix: name one; all other keys share what is not reserved")
+        case .prefix(let prefix): try check(prefix: prefix)
+        case .tenant, .sessions: break
+        }
+        return Reservation(keys, permille: share / 100)
+    }
+
+    private static func text(of problem: Reservations.Problem) -> String {
+        let least = Reservation.percent(Reservation.permilleMin)
+        return switch problem {
+        case .tooMany: "too many reservations: the limit is \(Reservations.countMax); use prefixes that cover several"
+        case .tooSmall(let reservation): "'\(reservation.text)' is too small: reserve at least \(least)"
+        case .badLength(let reservation):
+            "'\(reservation.text)' is too long: shorten its name to \(Reservation.textBytesMax) bytes"
+        case .repeated(let reservation): "'\(reservation.name)' is reserved twice: keep one share"
+        case .tooLarge(let permille):
+            "the reservations add up to \(Reservation.percent(permille)): leave at least \(least) for all other keys"
+        }
     }
 }

@@ -754,6 +754,26 @@ package enum SettingsTable {
                 """
         ),
         Setting(
+            "store.reserve",
+            "--reserve",
+            SettingField(
+                \.reservations,
+                .list,
+                "KEYS=PERCENT,…",
+                show: { SettingField.list($0.list.map(\.text)) },
+                parse: { value, _ throws(SettingsError) in try value.asReservations() }
+            ),
+            group: .storage,
+            roles: [.node, .witness],
+            scope: .adopted,
+            reload: .value,
+            help: """
+                shares of the memory that other keys can borrow but not take, such as \
+                tenant:blog=10%,prefix:page:=15%,sessions=10%; at most 16 of at least 3% each, and 97% together; \
+                suspended while a member has a disk tier; needs cluster version 5
+                """
+        ),
+        Setting(
             "store.save-on-stop",
             "--save-on-stop",
             .boolean(\.savesOnStop),

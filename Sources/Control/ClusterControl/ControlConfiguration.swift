@@ -34,6 +34,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var cacheAside = CacheAsideSettings()
     package var sessions = SessionPrefixes.standard
     package var afterOutage = OutagePolicy.auto
+    package var reservations = Reservations()
 
     package init() {}
 }
@@ -97,6 +98,7 @@ package struct ControlConfiguration: Sendable {
             hasShortUniques: changeable.hasShortUniques
         )
         (settings.sessions, settings.afterOutage) = (changeable.sessions, changeable.afterOutage)
+        settings.reservations = changeable.reservations
         return settings.with(changeable.cacheAside)
     }
 }

@@ -39,6 +39,8 @@ package enum ControlEvent: Sendable {
     case settingsDiffer(String)
     /// This node is configured with cache-aside, which the cluster version does not allow yet.
     case cacheAsideAwaitsUpgrade
+    /// A member has a disk tier, so `store.reserve` has no effect.
+    case reservationsSuspended
     /// Writing the cluster log to its disk has failed.
     case logFailed
     case drainStarted(slices: Int)

@@ -298,6 +298,7 @@ package struct ControlPlane: ~Copyable {
         if replication.note(rules) { call.send(.itemRules(rules)) }
         let mode = compression
         if replication.note(compression: mode) { call.send(.compression(mode)) }
+        if log.table.profile != nil { profiles.advanceReservations(peers, configuration.rules, &call) }
         sendClockLead(&call)
         if !areMembersSettled {
             refreshRing(&call)

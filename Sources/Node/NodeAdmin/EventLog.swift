@@ -139,6 +139,7 @@ package final class EventLog: Sendable {
                     "cache-aside.except": .string(settings.cacheAside.exceptions.joined(separator: ",")),
                     "cache-aside.observe": .string(settings.cacheAside.observed.joined(separator: ",")),
                     "sessions.prefixes": .string(settings.sessions.prefixes.joined(separator: ",")),
+                    "reserve": .string(settings.reservations.text),
                     "after-outage": "\(settings.afterOutage.rawValue)",
                 ]
             )
@@ -151,6 +152,8 @@ package final class EventLog: Sendable {
             logger.warning(
                 "cache-aside settings that need a newer cluster version stay off until 'henge upgrade finalize'"
             )
+        case .reservationsSuspended:
+            logger.warning("reservations are suspended while a member has a disk tier; 'henge status' names it")
         case .logFailed:
             logger.error(
                 "cannot write the cluster log to disk; this node does not vote until the disk is repaired or has space",

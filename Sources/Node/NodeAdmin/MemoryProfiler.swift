@@ -46,6 +46,7 @@ final class MemoryProfiler: Sendable {
         requests.curve = zip(MissCurve.factors, prediction.hitRatios).map(MemoryReport.Point.init)
         (requests.curveReads, requests.curveSeconds) = (prediction.reads, prediction.seconds)
         requests.warmingUp = prediction.isWarmingUp
+        requests.reservations = content.slices > 0 ? shared.reservationReports : nil
         return MemoryReport(sum: [content, requests])
     }
 

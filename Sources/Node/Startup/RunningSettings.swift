@@ -231,6 +231,7 @@ package final class RunningSettings: Sendable {
         live.control.hasShortUniques = settings.casBits == .short
         live.control.cacheAside = settings.cacheAside
         (live.control.sessions, live.control.afterOutage) = (settings.sessions, settings.afterOutage)
+        live.control.reservations = settings.reservations
         live.control.quarantines = settings.quarantines
         // Earlier releases compare this text as a whole, so its words cannot change.
         var commonSettings = [

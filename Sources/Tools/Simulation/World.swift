@@ -99,6 +99,8 @@ package final class World {
     var areWritesStopped = false
     var visitCount = 0
     var burstItems: [BurstItem] = []
+    /// The `store.reserve` of all machines.
+    var reservations = Reservations()
     var losses = Losses()
     var removals = LateRemovals()
     var monitor = Monitor()

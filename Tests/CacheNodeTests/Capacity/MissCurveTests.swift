@@ -76,6 +76,25 @@ import Testing
         #expect(zip(predicted, real).allSatisfy { abs($0 - $1) < 0.015 }, "\(predicted) for \(real)")
     }
 
+    @Test func `the miniatures share their capacity as the reservations do`() throws {
+        var caches = ReservedMiniatures(
+            ReservationMap(try Reservations([Reservation(.sessions, permille: 300)])),
+            itemsMax: 10_000
+        )
+        caches.capacityBytes = 100_000
+        func event(_ id: Int, in reservation: Int) -> KeyEvent {
+            var event = KeyEvent(.stored, id: KeyHash.mix(UInt64(id)), reservation: reservation)
+            event.bytes = 100
+            return event
+        }
+        let flood = (1000..<6000).map { event($0, in: 0) }
+        for event in flood[..<2000] { caches.store(event, unixSeconds: 1) }
+        #expect(caches[flood[0]].usedBytes == 100_000)
+        let sessions = (0..<290).map { event($0, in: 1) }
+        for event in sessions + flood[2000...] { caches.store(event, unixSeconds: 1) }
+        #expect(caches[sessions[0]].itemCount == 290 && caches.usedBytes == 100_000)
+    }
+
     @Test(arguments: [2000.0, 1e7])
     func `the curve warms up until the largest miniature is full or stops growing, and forgets after an hour`(
         keys: Double

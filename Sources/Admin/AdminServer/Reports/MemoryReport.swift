@@ -49,6 +49,23 @@ package struct MemoryReport: Codable, Hashable, Sendable {
         package init(factor: Double, hitRatio: Double) { (self.factor, self.hitRatio) = (factor, hitRatio) }
     }
 
+    /// A reservation, or the keys without one. Unlike a `Row`, it is counted exactly and includes replicas.
+    package struct Reserved: Codable, Hashable, Sendable {
+        /// As in `store.reserve`, or `other`.
+        package var name: String
+        /// Its part of the memory, from 0 to 1, and the same in bytes.
+        package var share: Double
+        package var reservedBytes = 0.0
+        /// What exceeds `reservedBytes` is borrowed.
+        package var usedBytes = 0.0
+        package var items = 0.0
+        package var evictions = 0.0
+        /// The time since the write of the items that it evicts; nil if it has not evicted recently.
+        package var evictionAgeSeconds: Double?
+
+        package init(name: String, share: Double) { (self.name, self.share) = (name, share) }
+    }
+
     /// The limits of the stores together, which also hold the replicas.
     package var memoryBytes = 0.0
     /// The slices that the reporting nodes serve.
@@ -66,6 +83,9 @@ package struct MemoryReport: Codable, Hashable, Sendable {
     package var tenants: [Row] = []
     /// The items of the disk tier, which are in no other row.
     package var onDisk = Row(name: "on disk")
+
+    /// Nil while none is in force.
+    package var reservations: [Reserved]?
 
     /// Empty without reads.
     package var curve: [Point] = []
@@ -97,7 +117,23 @@ package struct MemoryReport: Codable, Hashable, Sendable {
         other = sum(parts.map(\.other) + all.dropFirst(prefixes.count), as: other)
         total = sum(parts.map(\.other) + all, as: total)
         onDisk = sum(parts.map(\.onDisk), as: onDisk)
+        addReservations(parts.flatMap { $0.reservations ?? [] }, scaledBy: factor)
         addCurves(of: parts.filter { $0.curveReads > 0 })
+    }
+
+    private mutating func addReservations(_ parts: [Reserved], scaledBy factor: Double) {
+        var sums: [Reserved] = []
+        for first in parts where !sums.contains(where: { $0.name == first.name }) {
+            let same = parts.filter { $0.name == first.name }
+            var sum = first
+            for field in [\Reserved.reservedBytes, \.usedBytes, \.items, \.evictions] {
+                sum[keyPath: field] = (factor * same.reduce(0) { $0 + $1[keyPath: field] }).rounded()
+            }
+            // An item stays only as long as all its nodes have room for it.
+            sum.evictionAgeSeconds = same.compactMap(\.evictionAgeSeconds).min()
+            sums.append(sum)
+        }
+        reservations = sums.isEmpty ? nil : sums
     }
 
     private mutating func addCurves(of parts: [MemoryReport]) {

@@ -29,6 +29,17 @@ function groups(title, rows, total) {
     row(columns, group, {'data-id': JSON.stringify([group.tenant, group.name])})));
 }
 
+function reserved(rows) {
+  const columns = [
+    {title: 'reservation', cell: one => printable(one.name), kind: 'key'},
+    {title: 'reserved', cell: one => bytes(one.reservedBytes)},
+    {cell: one => bar(Math.min(1, one.usedBytes / one.reservedBytes), 'used share of the reservation'), kind: 'wide'},
+    {title: 'used', cell: one => bytes(one.usedBytes)},
+    {title: 'evicts at age', cell: one => duration(one.evictionAgeSeconds)},
+  ];
+  return table(columns, rows.map(one => row(columns, one, {'data-id': `reservation ${one.name}`})));
+}
+
 function compression({total, plainBytes, compressedBytes}) {
   const present = plainBytes / total.bytes, possible = plainBytes / compressedBytes;
   if (present >= GAIN_MIN) return `Compression lets the memory hold ${present.toFixed(1)} times the items.`;
@@ -45,6 +56,7 @@ function contents(report) {
       && html('p.warn', `No report from ${printable(missingMembers.join(', '))}: the figures are extrapolated.`),
     groups('prefix', other.items ? [...prefixes, {...other, isRest: true}] : prefixes, total),
     groups('tenant', tenants, total),
+    report.reservations && reserved(report.reservations),
     total.bytes && note(compression(report)),
   ];
 }

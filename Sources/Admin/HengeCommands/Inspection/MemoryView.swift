@@ -10,7 +10,8 @@ struct MemoryView: ContextCommand {
         discussion: """
             Covers the whole cluster. Items and bytes are estimated from a sample and do not include replicas. NEVER READ \
             is the share of a row's bytes that no client has read since they were stored. A row's reads and hits are \
-            those of the last minute.
+            those of the last minute. With --reserve, it also shows the memory that each reservation uses, replicas \
+            included, and the age of the items that it has evicted in the last ten minutes.
 
             The hit ratios at half, twice and four times the capacity come from simulations that run all the time. While \
             they are warming up, they may understate the differences.
@@ -42,7 +43,8 @@ struct MemoryText {
     var lines: [Line] {
         let rest = report.other.items + report.other.reads > 0 ? [report.other] : []
         let parts = [
-            summary, table("PREFIX", report.prefixes + rest), table("TENANT", report.tenants), curve, compression,
+            summary, table("PREFIX", report.prefixes + rest), table("TENANT", report.tenants), reservations,
+            curve, compression,
         ]
         return Array(parts.filter { !$0.isEmpty }.joined(separator: [Line("")]))
     }
@@ -75,6 +77,21 @@ struct MemoryText {
             ])
         }
         return rows.isEmpty ? [] : table.lines(columns: columns)
+    }
+
+    private var reservations: [Line] {
+        guard let rows = report.reservations else { return [] }
+        let head = ["RESERVATION", "SHARE", "RESERVED", "USED", "EVICTIONS", "EVICTS AT AGE"]
+        var table = TextTable(head, fit: .names(column: 0, spare: 1))
+        for row in rows {
+            let age = row.evictionAgeSeconds.flatMap { Int(exactly: $0.rounded()) }
+            table.add([
+                row.name, CompactText.percent(row.share), CompactText.bytes(row.reservedBytes),
+                CompactText.bytes(row.usedBytes), CompactText.rate(row.evictions),
+                age.map { CompactText.span(seconds: $0) } ?? "-",
+            ])
+        }
+        return table.lines(columns: columns)
     }
 
     private var curve: [Line] {

@@ -82,6 +82,10 @@ package struct ClusterRules: RuleSet {
     package var newSeedsResetGateways = true
     /// A gateway whose topology is late is not cut off while nodes respond.
     package var gatewaysOutlastLateFeeds = true
+    /// The stores follow `store.reserve`.
+    package var reservesMemory = true
+    /// No store follows it while any member has a disk tier.
+    package var disksSuspendReservations = true
     /// A node that is far worse than the others is quarantined.
     package var quarantinesSickNodes = true
     /// A fault that all nodes share quarantines none.

@@ -22,6 +22,7 @@ extension ClusterSettings {
         /// These need cluster version 5, and are left out while they have their defaults.
         case sessions = 6
         case afterOutage = 7
+        case reservations = 8
     }
 
     /// In the fixed layout, this bit of the partition policy's byte stands for `hasShortUniques`.
@@ -30,7 +31,7 @@ extension ClusterSettings {
     package init(_ reader: inout ByteReader, as layout: Layout) throws(MalformedBytes) {
         // What a missing field means. These values are part of the format, even if a setting's default changes.
         var (replicas, partitionCode, fenceDelay, casBits): (UInt8, UInt8, UInt16, UInt8) = (1, 0, 600, 64)
-        var cacheAside = CacheAsideSettings()
+        var (cacheAside, reservations) = (CacheAsideSettings(), Reservations())
         var (sessions, afterOutage) = (SessionPrefixes.standard, OutagePolicy.auto)
         switch layout {
         case .fixed:
@@ -54,6 +55,7 @@ extension ClusterSettings {
                 case .cacheAside: cacheAside = try CacheAsideSettings(&value)
                 case .sessions: sessions = try SessionPrefixes(&value)
                 case .afterOutage: afterOutage = try OutagePolicy(&value)
+                case .reservations: reservations = try Reservations(&value)
                 }
                 guard value.remaining == 0 else { throw MalformedBytes() }
             }
@@ -69,7 +71,7 @@ extension ClusterSettings {
             hasShortUniques: casBits == 32
         )
         self = with(cacheAside)
-        (self.sessions, self.afterOutage) = (sessions, afterOutage)
+        (self.sessions, self.afterOutage, self.reservations) = (sessions, afterOutage, reservations)
     }
 
     package func append(to buffer: inout ByteBuffer, as layout: Layout) {
@@ -95,6 +97,9 @@ extension ClusterSettings {
                     buffer.appendInteger(UInt16(sessions.encodedBytes))
                     sessions.append(to: &buffer)
                 case .afterOutage: Self.appendValue(afterOutage.code, to: &buffer)
+                case .reservations:
+                    buffer.appendInteger(UInt16(reservations.encodedBytes))
+                    reservations.append(to: &buffer)
                 }
             }
         }
@@ -106,6 +111,7 @@ extension ClusterSettings {
         case .cacheAside: cacheAside.isOn
         case .sessions: sessions != .standard
         case .afterOutage: afterOutage != .auto
+        case .reservations: !reservations.isEmpty
         }
     }
 

@@ -16,6 +16,8 @@ package struct ClusterSettings: Hashable, Sendable {
     /// These two have their defaults and no effect before cluster version 5.
     package var sessions = SessionPrefixes.standard
     package var afterOutage = OutagePolicy.auto
+    /// Empty before cluster version 5.
+    package var reservations = Reservations()
 
     package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64, hasShortUniques: Bool = false) {
         precondition(
@@ -41,6 +43,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package func limited(to version: ClusterVersion) -> ClusterSettings {
         var settings = version >= cacheAside.requiredVersion ? self : with(cacheAside.limited(to: version))
         if version < .fifth { (settings.sessions, settings.afterOutage) = (.standard, .auto) }
+        if version < .fifth { settings.reservations = Reservations() }
         return settings
     }
 

@@ -38,6 +38,7 @@ extension ClusterSettings {
         if cacheAside.isOn { words.append(cacheAside.text) }
         if sessions != .standard { words.append("sessions.prefixes=\(sessions.prefixes.joined(separator: ","))") }
         if afterOutage != .auto { words.append("after-outage=\(afterOutage.rawValue)") }
+        if !reservations.isEmpty { words.append("reserve=\(reservations.text)") }
         return words.joined(separator: " ")
     }
 }

@@ -22,7 +22,17 @@ extension ClusterCondition {
         return DiskTierReport.Problem.allCases.compactMap { problem in
             let affected = tiers { $0.problems.contains(problem) }
             return affected.isEmpty ? nil : Self.warning(of: problem, on: Self.list(affected))
-        }
+        } + reservationWarnings
+    }
+
+    private var reservationWarnings: [String] {
+        guard hasReservations, case let owners = tiers(where: { _ in true }), !owners.isEmpty else { return [] }
+        return [
+            """
+            reservations are suspended, because \(Self.list(owners)) \(owners.count == 1 ? "has" : "have") a disk tier: \
+            remove disk.path there, or store.reserve on all nodes
+            """
+        ]
     }
 
     /// The warnings that only `doctor` shows, because they can be deliberate and do not go away by themselves.

@@ -120,6 +120,8 @@ package struct ClusterCondition: Hashable, Sendable {
     package var isZoneExpected = false
     /// The cluster version is too low for disk tiers to take items.
     var isBelowDiskTierVersion = false
+    /// Whether the cluster's settings have any, even if they are suspended.
+    var hasReservations = false
     /// Sick members first, then broken links.
     package var impairments: [Impairment] = []
     var slowMembers: SlowMembers?

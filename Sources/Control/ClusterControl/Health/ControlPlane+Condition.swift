@@ -103,6 +103,7 @@ extension ControlPlane {
                 """
             )
         }
+        condition.hasReservations = !profiles.settings.reservations.isEmpty
         condition.isBelowDiskTierVersion = isBelowDiskTierVersion
         condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }

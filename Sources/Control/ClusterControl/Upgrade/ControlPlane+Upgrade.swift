@@ -13,6 +13,7 @@ extension ControlPlane {
     // MARK: - Following
 
     package var clusterVersion: ClusterVersion { profiles.version }
+    package var clusterSettings: ClusterSettings { profiles.settings }
     package var replicas: Int { Int(profiles.settings.replicas) }
     package var partition: PartitionPolicy { profiles.settings.partition }
 

@@ -14,6 +14,7 @@ struct ProfileTracker: Sendable {
     /// The differing own settings that were last warned about.
     private var warnedSettings: ClusterSettings?
     private var isCacheAsideAwaitingUpgrade = false
+    private var reservations = ReservationTracker()
     private var nextProposal = Instant(nanoseconds: 0)
     private let retryMilliseconds: UInt64
 
@@ -63,12 +64,20 @@ struct ProfileTracker: Sendable {
                 "sessions.prefixes and cluster.after-outage have no effect yet, because they need cluster version 5"
             )
         }
+        if version < .fifth, !configured.reservations.isEmpty {
+            warnings.append("store.reserve has no effect yet, because it needs cluster version 5")
+        }
         return warnings.map { $0 + ": upgrade all nodes and gateways, then run 'henge upgrade finalize'" }
     }
 
     /// Returns whether the wait has just begun.
     mutating func noteCacheAside(isAwaitingUpgrade: Bool) -> Bool {
         !exchange(&isCacheAsideAwaitingUpgrade, with: isAwaitingUpgrade) && isAwaitingUpgrade
+    }
+
+    /// Call it only once the settings are the log's.
+    mutating func advanceReservations(_ peers: PeerTable, _ rules: ClusterRules, _ call: inout ControlCall) {
+        reservations.advance(settings, peers, rules, &call)
     }
 
     func mayPropose(at now: Instant) -> Bool { nextProposal <= now }

@@ -34,8 +34,11 @@ struct KeyEvent {
     /// Misses for a miss; otherwise hits, which follow the write if there is one.
     var reads: UInt32
     let kind: Kind
+    /// The key's number in the `ReservationMap`.
+    let reservation: UInt8
 
-    init(_ kind: Kind, id: UInt64) {
+    init(_ kind: Kind, id: UInt64, reservation: Int = 0) {
+        self.reservation = UInt8(reservation)
         (self.kind, self.id, reads) = (kind, id, kind == .hit || kind == .miss ? 1 : 0)
     }
 
@@ -120,7 +123,7 @@ struct KeySampler: ~Copyable {
         flushes.append(flush)
         guard flush.time == nil else { return }
         for index in 0..<count where flush.covers(events[index].id) {
-            events[index] = KeyEvent(.removed, id: events[index].id)
+            events[index] = KeyEvent(.removed, id: events[index].id, reservation: Int(events[index].reservation))
         }
     }
 

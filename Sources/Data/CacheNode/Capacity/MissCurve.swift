@@ -51,7 +51,7 @@ package struct MissCurve: Sendable {
     private static let settledGrowthMax = 1.05
 
     private(set) var share = KeyShare(rate: rateMax)
-    private var caches = makeCaches()
+    private var caches = makeCaches(ReservationMap())
     private var capacity = StoreCapacity()
     private var fittedAt: Instant?
     private var eventsSinceFit = 0
@@ -67,8 +67,8 @@ package struct MissCurve: Sendable {
     /// - Parameter isMemoryTight: uses the smallest sample, for a process that barely fits into its limit.
     package init(isMemoryTight: Bool = false) { self.isMemoryTight = isMemoryTight }
 
-    private static func makeCaches() -> [SimulatedCache] {
-        factors.map { SimulatedCache(itemsMax: Int(2 * $0 * itemsWanted)) }
+    private static func makeCaches(_ map: ReservationMap) -> [SimulatedCache] {
+        factors.map { SimulatedCache(map, itemsMax: Int(2 * $0 * itemsWanted)) }
     }
 
     /// Simulates what the shards have sampled. Returns the milliseconds until the next call.
@@ -94,10 +94,14 @@ package struct MissCurve: Sendable {
         // The errors of several nodes partly cancel out, so a single node needs more.
         let least = rate(forItems: Self.itemsMin * (capacity.servedSlices == Slice.count ? 2 : 1)) ?? share.rate
         let wanted = isMemoryTight ? least : max(least, min(affordable, rate(forItems: Self.itemsWanted) ?? share.rate))
+        let hasOtherReservations = capacity.reservations != self.capacity.reservations
         (self.capacity, fittedAt, eventsSinceFit) = (capacity, now, 0)
-        if share.rate < least / 2 || abs(capacity.servedSlices - initialSlices) > initialSlices / 4 {
+        if hasOtherReservations || share.rate < least / 2
+            || abs(capacity.servedSlices - initialSlices) > initialSlices / 4
+        {
             // The miniatures know nothing of the keys that are added.
-            (share, caches, initialSlices) = (KeyShare(rate: wanted), Self.makeCaches(), capacity.servedSlices)
+            (share, initialSlices) = (KeyShare(rate: wanted), capacity.servedSlices)
+            caches = Self.makeCaches(capacity.reservations)
             (totals, history) = (Totals(at: now), [])
         } else if wanted < 0.8 * share.rate {
             share = KeyShare(rate: wanted)
@@ -121,7 +125,7 @@ package struct MissCurve: Sendable {
         totals.reads += samples.hits + samples.misses
         totals.misses += samples.misses
         totals.sampledReads += events.count { $0.reads > 0 }
-        totals.largestUsedBytes = Double(caches[caches.count - 1].miniature.usedBytes) / share.rate
+        totals.largestUsedBytes = Double(caches[caches.count - 1].miniatures.usedBytes) / share.rate
         moveWindow()
     }
 
@@ -168,7 +172,7 @@ package struct MissCurve: Sendable {
         // A store with much room may have hardly any sampled keys, and needs none: all capacities hit alike.
         let evidence = capacity.isHalfFull ? totals.sampledReads - start.sampledReads : reads
         let isSettled =
-            caches[caches.count - 1].miniature.evictions > 0
+            caches[caches.count - 1].miniatures.hasEvicted
             || totals.largestUsedBytes <= Self.settledGrowthMax * start.largestUsedBytes
         result.isWarmingUp = evidence < Self.settledReadsMin || !isSettled
         return result

@@ -8,15 +8,15 @@ struct SimulatedCache: Sendable {
     /// Further reads in a row do not change an item's frequency.
     private static let effectiveReadsMax: UInt32 = 3
 
-    private(set) var miniature: MiniatureCache
+    private(set) var miniatures: ReservedMiniatures
     /// When keys hit here that missed in the real store. Their refills would not have happened, nor renewed the expiry.
     private var sparedRefills: [UInt64: UInt32] = [:]
 
-    init(itemsMax: Int) { miniature = MiniatureCache(capacityBytes: 0, itemsMax: itemsMax) }
+    init(_ map: ReservationMap, itemsMax: Int) { miniatures = ReservedMiniatures(map, itemsMax: itemsMax) }
 
-    mutating func resize(bytes: Double) { miniature.capacityBytes = Int(bytes) }
+    mutating func resize(bytes: Double) { miniatures.capacityBytes = Int(bytes) }
 
-    mutating func removeAll(where isRemoved: (UInt64) -> Bool) { miniature.removeAll(where: isRemoved) }
+    mutating func removeAll(where isRemoved: (UInt64) -> Bool) { miniatures.removeAll(where: isRemoved) }
 
     /// Returns how many of the event's reads miss.
     mutating func apply(_ event: KeyEvent, unixSeconds now: UInt32) -> Int {
@@ -24,27 +24,25 @@ struct SimulatedCache: Sendable {
         case .hit, .miss: break
         case .stored:
             let missedAt = sparedRefills.removeValue(forKey: event.id)
-            if missedAt.map({ now &- $0 > Self.refillSeconds }) ?? true { store(event, now) }
-        case .touched: miniature.touch(event.id, expiry: event.expiry)
+            if missedAt.map({ now &- $0 > Self.refillSeconds }) ?? true { miniatures.store(event, unixSeconds: now) }
+        case .touched: miniatures[event].touch(event.id, expiry: event.expiry)
         case .removed:
             sparedRefills[event.id] = nil
-            miniature.delete(event.id)
+            miniatures[event].delete(event.id)
         }
         guard event.reads > 0 else { return 0 }
-        let isHit = miniature.get(event.id, unixSeconds: now)
+        let isHit = miniatures[event].get(event.id, unixSeconds: now)
         if event.kind == .miss {
             guard isHit else { return Int(event.reads) }
             if sparedRefills.count == Self.sparedRefillsMax { sparedRefills.removeAll(keepingCapacity: true) }
             sparedRefills[event.id] = now
         } else if !isHit {
             // The client would have refilled it.
-            store(event, now)
+            miniatures.store(event, unixSeconds: now)
         }
-        for _ in 0..<min(event.reads - 1, Self.effectiveReadsMax) { _ = miniature.get(event.id, unixSeconds: now) }
+        for _ in 0..<min(event.reads - 1, Self.effectiveReadsMax) {
+            _ = miniatures[event].get(event.id, unixSeconds: now)
+        }
         return isHit ? 0 : 1
-    }
-
-    private mutating func store(_ event: KeyEvent, _ now: UInt32) {
-        miniature.set(event.id, bytes: Int(event.bytes), expiry: event.expiry, unixSeconds: now)
     }
 }

@@ -14,6 +14,7 @@ struct StoreCapacity {
     var items: Double?
     var isHalfFull = false
     var servedSlices = 0
+    var reservations = ReservationMap()
 }
 
 extension StoreCapacity {

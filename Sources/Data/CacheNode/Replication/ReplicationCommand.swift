@@ -46,6 +46,7 @@ package enum ReplicationCommand: Sendable {
     case version(ClusterVersion)
     case itemRules(ItemRules)
     case compression(CompressionMode)
+    case reservations(ReservationMap)
     /// Whether this node's cluster time is well ahead of the others'.
     case clockAhead(Bool)
     /// Entries of the log were applied. `slices` are those that changed, in order; nil stands for all.

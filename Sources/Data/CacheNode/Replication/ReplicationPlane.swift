@@ -102,6 +102,7 @@ package struct ReplicationPlane: ~Copyable {
         case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .compression(let mode): shards.withEach { $0.store.compression = mode }
+        case .reservations(let map): shards.withEach { $0.store.reservations = map }
         case .clockAhead(let isAhead): shards.withEach { $0.features.cacheAside.isClockAhead = isAhead }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }

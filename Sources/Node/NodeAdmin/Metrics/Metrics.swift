@@ -62,6 +62,7 @@ enum Metrics {
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.statistics, facts, &page)
         page.add(prediction)
+        page.add(reservations: shared.reservationReports)
         page.add(shared.cacheAsideReports)
         page.add(observed: shared.observedCounts)
         if let disk = facts.process.disk, let io = shared.diskIO { page.add(disk, io, facts.store, counters) }

@@ -35,6 +35,7 @@ final class RuntimeStatistics: StatisticsSource {
         facts.workers = UInt64(configuration.workers)
         let limitBytes = configuration.withheldBytes > 0 ? shared.shards?.limitBytes : nil
         facts.memoryBytes = UInt64(limitBytes ?? configuration.memoryBytes)
+        if let shards = shared.shards { facts.reservations = shards.reservations }
         facts.itemBytesMax = UInt64(configuration.itemBytesMax)
         for place in configuration.clientPlaces.reversed() where place.tenant == 0 {
             switch place {

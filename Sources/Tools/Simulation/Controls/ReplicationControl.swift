@@ -19,6 +19,8 @@ package enum Invariant: String, Sendable {
     case busyReplicasStay = "LATE REPLICA"
     case boundedBacklog = "BACKLOG"
     case equalReplicas = "UNEQUAL REPLICAS"
+    /// All stores follow the same reservations.
+    case equalReservations = "WRONG RESERVATIONS"
     case oneHolder = "TWO HOLDERS"
     /// A planned change costs no request.
     case silentChanges = "errors during a planned change"
@@ -115,7 +117,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes
+        + votes + reservations
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -133,6 +133,7 @@ extension World {
         monitor.isDisturbed = true
         if node.isMember { faults.noteChange(of: .node(index)) }
         if let disk { startDisk(disk.driver, in: process, kept: kept) }
+        reportDiskTier(of: process)
         adopt(handoff?.clients ?? [], process)
         for thread in process.threads { finishTurn(process, thread) }
         release()

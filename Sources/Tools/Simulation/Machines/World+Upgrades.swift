@@ -71,6 +71,7 @@ extension World {
             let modes: [CompressionMode] = [.always, .whenFull, .always, .off]
             settings.compression = modes[Int((KeyHash.mix(time) &+ UInt64(node.index)) % UInt64(modes.count))]
         }
+        settings.reservations = reservations
         settings.partition = node.partition
         settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         if let applications, applications.isOn {

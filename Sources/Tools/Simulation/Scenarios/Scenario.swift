@@ -136,6 +136,10 @@ package struct Scenario: Sendable {
         case setReplicas(Int, [Int])
         case setPartition(PartitionPolicy, [Int])
         case setFenceDelay(UInt64, [Int])
+        /// These three are explained in `World+Reservations.swift`.
+        case reserve(Reservations)
+        case flood(percent: Int)
+        case checkReservations
         /// Clients reconnect, to these machines only; to any if there are none.
         case moveClients([Int])
         /// Until the cluster has settled, a second cluster is no failure; then the older must have continued.
@@ -410,6 +414,9 @@ extension Scenario {
         case .deleteBatch(let timeout): DeleteBatch.send(timeoutMilliseconds: timeout, in: world)
         case .checkBatch: DeleteBatch.check(in: world)
         case .fill(let percent): world.fill(percent: percent)
+        case .reserve(let list): world.reserve(list)
+        case .flood(let percent): world.flood(percent: percent)
+        case .checkReservations: world.checkReservations()
         case .flushAll: world.flushAll()
         case .flushOther: world.flushOther()
         case .flushLater(let seconds): world.flushAll(afterSeconds: seconds)
@@ -507,7 +514,7 @@ extension Scenario {
     /// The scenarios that are run by name.
     package static let all =
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
-        + ofLargeClusters + ofSickNodes + ofVotes
+        + ofLargeClusters + ofSickNodes + ofVotes + ofReservations
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

@@ -12,6 +12,7 @@ extension Scenario.Step {
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
         case limitSavedStore
+        case reserve, flood, checkReservations
         case awaitVoters, keepVoters, awaitRing
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
@@ -60,6 +61,9 @@ extension Scenario.Step {
         case .fill(let percent): "fill \(percent)"
         case .flushAll: "flushAll"
         case .flushOther: "flushOther"
+        case .reserve(let all): (["reserve"] + all.list.map { "\($0.name) \($0.permille / 10)" }).joined(separator: " ")
+        case .flood(let percent): "flood \(percent)"
+        case .checkReservations: "checkReservations"
         case .loss(let thousandths): "loss \(thousandths)"
         case .lossOfAll(let thousandths): "lossOfAll \(thousandths)"
         case .slow: "slow"
@@ -231,6 +235,9 @@ extension Scenario.Step {
         case .keepLeases: self = .keepLeases(try words.number("a time"))
         case .bearLoad: self = .bearLoad(try words.number("a time"))
         case .watchResync: self = .watchResync(try words.number("a time"))
+        case .reserve: self = try .reserve(parsing: &words)
+        case .flood: self = .flood(percent: Int(try words.number("a percentage", in: 1...1000)))
+        case .checkReservations: self = .checkReservations
         case .compareReplicas: self = .compareReplicas
         case .compareReadItems: self = .compareReadItems(try words.node())
         case .compareFrequencies: self = .compareFrequencies
@@ -292,6 +299,7 @@ extension Scenario.Step {
         case .partition(let left, let right): left + right
         case .awaitVoters(_, _, let nodes): nodes
         case .keepVoters, .awaitRing: []
+        case .reserve, .flood, .checkReservations: []
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
@@ -357,6 +365,7 @@ extension Scenario.Step {
             .awaitQuarantine, .drainSick, .expectLatency:
             .auxiliary
         case .awaitVoters, .keepVoters, .awaitRing: .none
+        case .reserve, .flood, .checkReservations: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
             .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,

@@ -56,7 +56,9 @@ struct ShardSampling: ~Copyable {
         for index in range {
             guard sampler.share.contains(frame[index]), core.serves(Slice.index(of: frame[index])) else { continue }
             var event: KeyEvent?
-            core.store.visit(hash: frame[index], now: now) { if !$0.isTombstone { event = KeyEvent(.hit, $0, now) } }
+            core.store.visit(hash: frame[index], now: now) { item in
+                if !item.isTombstone { event = KeyEvent(.hit, item, in: core.store.reservation(of: item.key), now) }
+            }
             if let event { sampler.record(event) }
         }
     }
@@ -71,7 +73,8 @@ struct ShardSampling: ~Copyable {
     ) {
         let id = KeyEvent.id(hash: hash, tenant: StoredKey.tenant(of: key))
         guard core.serves(Slice.index(of: hash)), !sampler.repeatRead(id, isHit: isHit) else { return }
-        if isHit { sample(.hit, hash: hash, key: key, core, now) } else { sampler.record(KeyEvent(.miss, id: id)) }
+        if isHit { return sample(.hit, hash: hash, key: key, core, now) }
+        sampler.record(KeyEvent(.miss, id: id, reservation: core.store.reservation(of: key)))
     }
 
     /// Records an event for the key's item, or a removal if it has none.
@@ -83,14 +86,15 @@ struct ShardSampling: ~Copyable {
         _ core: borrowing ShardCore,
         _ now: Now
     ) {
-        let event = core.store.peekItem(hash: hash, key: key, now: now).map { KeyEvent(kind, $0, now) }
-        sampler.record(event ?? KeyEvent(.removed, id: KeyEvent.id(hash: hash, tenant: StoredKey.tenant(of: key))))
+        let (id, number) = (KeyEvent.id(hash: hash, tenant: StoredKey.tenant(of: key)), core.store.reservation(of: key))
+        let event = core.store.peekItem(hash: hash, key: key, now: now).map { KeyEvent(kind, $0, in: number, now) }
+        sampler.record(event ?? KeyEvent(.removed, id: id, reservation: number))
     }
 }
 
 extension KeyEvent {
-    fileprivate init(_ kind: Kind, _ item: ItemView, _ now: Now) {
-        self.init(kind, id: Self.id(hash: item.hash, tenant: item.tenant))
+    fileprivate init(_ kind: Kind, _ item: ItemView, in reservation: Int, _ now: Now) {
+        self.init(kind, id: Self.id(hash: item.hash, tenant: item.tenant), reservation: reservation)
         bytes = UInt32(clamping: item.key.count + item.value.count + StoreCapacity.itemOverheadBytes)
         // A version begins with the time of its write, which gives the item's TTL.
         let age = kind == .hit ? (now.unixMilliseconds - min(now.unixMilliseconds, item.version >> 16)) / 1000 : 0

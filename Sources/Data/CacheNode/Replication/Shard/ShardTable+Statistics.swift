@@ -1,5 +1,5 @@
-import CacheStore
-import ClusterCore
+package import CacheStore
+package import ClusterCore
 
 // What reports and metrics gather from all shards.
 
@@ -15,13 +15,31 @@ extension ShardTable {
                 if shard.core.states.epoch(local) > 0 { served += 1 }
             }
         }
-        return StoreCapacity(
+        var capacity = StoreCapacity(
             storeStatistics(),
             limitBytes: limitBytes,
             diskBytes: disk?.configuration.fileBytes ?? 0,
             servedSlices: served,
             storedSlices: stored
         )
+        capacity.reservations = reservations
+        return capacity
+    }
+
+    /// The reservations that are in force.
+    package var reservations: ReservationMap { withShard(0) { $0.store.reservations } }
+
+    /// What each reservation holds in all shards, and then the other keys; empty without reservations.
+    package func reservationUses(now: Now) -> [(name: String, permille: Int, use: ReservationUse)] {
+        guard case let map = reservations, !map.isEmpty else { return [] }
+        var uses = Array(repeating: ReservationUse(), count: map.count)
+        withEach { shard in
+            // A change reaches one shard after another.
+            for (number, own) in map.numbers(in: shard.store.reservations).enumerated() {
+                if let own { uses[number].add(shard.store.use(ofReservation: own, now: now)) }
+            }
+        }
+        return (Array(1..<map.count) + [0]).map { (map.name(of: $0), map.permille(of: $0), uses[$0]) }
     }
 
     /// The sizes of the slices that this node serves.

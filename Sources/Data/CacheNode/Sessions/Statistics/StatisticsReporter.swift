@@ -209,7 +209,8 @@ struct StatisticsReporter {
             stat("auth_errors", counters.refusedLogins)
             stat("bytes_read", facts.bytesRead)
             stat("bytes_written", facts.bytesWritten)
-            stat("limit_maxbytes", facts.memoryBytes)
+            let permille = facts.reservations.permille(ofTenant: session.tenant) ?? Reservation.whole
+            stat("limit_maxbytes", facts.memoryBytes * UInt64(permille) / UInt64(Reservation.whole))
             stat("accepting_conns", 1)
             stat("listen_disabled_num", facts.acceptPauses)
             stat("time_in_listen_disabled_us", facts.acceptPausedMicroseconds)

@@ -1,3 +1,4 @@
+package import CacheStore
 package import ClusterCore
 
 /// What only the process knows of itself.
@@ -20,6 +21,7 @@ package struct ProcessFacts: Sendable {
     package var bytesWritten: UInt64 = 0
     package var workers: UInt64 = 0
     package var memoryBytes: UInt64 = 0
+    package var reservations = ReservationMap()
     package var itemBytesMax: UInt64 = 0
     package var clientPort: UInt64 = 0
     package var clientAddress = ""
