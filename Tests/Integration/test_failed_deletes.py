@@ -113,6 +113,21 @@ class FailedDeleteTest(FailedDeletes):
         for kind, value in outcomes.items():
             self.assert_values(self.talk(self.other), (key for name in talks for key in keys(f"{kind}:{name}")), value)
 
+    @support.long
+    def test_failed_refills_do_not_crowd_out_deletes(self) -> None:
+        self.prepare("--cache-aside", "row:", "--buffer-memory", "4M", workers=1)
+        self.start()
+        talk = self.talk(self.node)
+        self.store(talk, keys("deleted"))
+        time.sleep(AGE_SECONDS)
+        with self.outage(self.node):
+            self.assert_fail(talk, (f"set {key} 0 0 1\r\nx" for key in keys("row:" + "k" * 230, 2_500)))
+            support.await_metric(lambda: self.nodes.metrics("n1")[DROPPED], lambda count: count > 0)
+            self.assert_fail(talk, (f"delete {key}" for key in keys("deleted")))
+        self.wait_serving(self.nodes, self.node)
+        self.wait_carried_out()
+        self.assert_values(self.talk(self.other), keys("deleted"), None)
+
     def check_pause_of_all(self, seconds: int) -> None:
         """Deletes fail by the write timeout from the first moment, before the outage is known."""
         self.prepare()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import pathlib
+import subprocess
 import time
 
 import steady
@@ -14,6 +15,7 @@ from harness.nodes import Cluster
 from protocol_clients import PROTOCOLS
 from stalls import TimeLimit
 from support import ClusterTest
+from test_clients import CLIENTS, JAR
 from test_users import Talk
 
 # By then a node or gateway with default settings knows of an outage.
@@ -84,6 +86,19 @@ class LostQuorumTest(OutageTest):
                         self.assertRegex(talk.ask(request), "^SERVER_ERROR")
                 limit.assert_kept("requests without a quorum")
         self.regain_quorum()
+
+    @support.long
+    def test_a_failed_delete_costs_spymemcached_its_connection_only_with_the_text_protocol(self) -> None:
+        built = self.nodes.directory
+        subprocess.run(["/usr/bin/javac", "-d", built, "-cp", JAR, CLIENTS / "FailedDelete.java"], check=True)
+        self.lose_quorum()
+        self.wait_outage(self.nodes, self.gateway.client)
+        java = ["/usr/bin/java", "-XX:TieredStopAtLevel=1", "-cp", f"{built}:{JAR}", "FailedDelete"]
+        host, port = self.gateway.client
+        for protocol, expected in (("BINARY", "false 0"), ("TEXT", "false 1")):
+            command = [*java, protocol, f"{host}:{port}"]
+            done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+            self.assertEqual(done.stdout.strip(), expected, done.stderr)
 
     def wait_cycles(self, logs: list[pathlib.Path], seconds: float, *, are_faultless: bool) -> None:
         """Until each program has completed ten more cycles in a row, all with faults or all without."""

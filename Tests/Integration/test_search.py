@@ -16,7 +16,6 @@ case "$*" in
     '--links --seed 11') echo 'FAIL seed 11'; echo '     STALE: r7'; exit 1 ;;
     '--seed 12') kill -KILL $$ ;;
     '--links --seed 13') exec sleep 600 ;;
-    '--seed 14') echo '     known fault: queuedDeleteRunsLate' ;;
 esac
 """
 
@@ -44,7 +43,6 @@ class SearchTest(unittest.TestCase):
             "     STALE: r7",
             f"FAIL (crashed: Killed); repeat with: {program} --seed 12 --log",
             f"FAIL (no result after 3 s); repeat with: {program} --links --seed 13 --log",
-            f"known fault: queuedDeleteRunsLate, excused in 1 of the runs, such as: {program} --seed 14",
         ):
             self.assertIn(line, lines)
 

@@ -101,15 +101,11 @@ import Testing
         #expect(losses.excuse(for: .max, storedAt: 10) == nil)
     }
 
-    @Test(arguments: [(1, true), (8, false)] as [(UInt64, Bool)])
-    func `a late delete may remove a newer item only if it was sent during the retries`(sentAt: UInt64, isExcused: Bool)
-    {
+    @Test func `a failed delete excuses only the loss of an item that was written during its retries`() {
         var removals = LateRemovals()
         removals.add(7, .failedDelete, from: source, at: 0)
-        removals.noteSent(frame: 1, at: sentAt * Self.second)
-        removals.noteArrival(frame: 1, for: 7, at: 9 * Self.second)
-        #expect(removals.excuse(for: 7, storedAt: 7 * Self.second) == (isExcused ? .queuedDeleteRunsLate : nil))
-        #expect(removals.excuse(for: 7, storedAt: 10 * Self.second) == nil)
+        #expect(removals.excuse(for: 7, storedAt: 5 * Self.second) == .failedDelete)
+        #expect(removals.excuse(for: 7, storedAt: 6 * Self.second) == nil)
     }
 
     @Test(arguments: [false, true])

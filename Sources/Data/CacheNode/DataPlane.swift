@@ -121,6 +121,22 @@ package struct DataPlane: ~Copyable {
         if sentBytes > 0 { session.storage.pointee.abandonment.noteOutput() }
     }
 
+    /// No reply can reach the client any more, as after a reset. Its input may still have deletes, which must run.
+    ///
+    /// The shell passes on all input that has arrived, discards the output, and then closes the session. Reads are skipped,
+    /// and writes are abandoned.
+    ///
+    /// - Returns: false if the session is to be closed at once.
+    package mutating func discardReplies(of session: ClientSession) -> Bool {
+        guard configuration.rules.executesInputAfterReset, !session.isWatching else { return false }
+        session.storage.pointee.state.discardReplies()
+        sessions.responder.abandonment.abandonWrites(of: session)
+        endWait(of: session)
+        session.output.removeAll()
+        reclaim(session)
+        return true
+    }
+
     /// The connection is closed. Its writes still take effect; replies are dropped.
     package mutating func close(_ session: ClientSession) {
         session.isGone = true

@@ -257,7 +257,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             touched.empty { connection in
                 connection.isTouched = false
                 if areOutdated {
-                    close(connection)
+                    connection.shutDown(self)
                 } else {
                     connection.flush(now: began, isStopping: isDraining, self)
                 }
@@ -494,6 +494,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             dateInput(of: client, connection.session)
             if let peer = try? Socket.peerEndpoint(of: client.descriptor) {
                 connection.session.address = UInt64(truncatingIfNeeded: peer.address.hashValue)
+            } else if !connection.activity.isLocal {
+                // It has been reset. Without the address a refill cannot be told from an update, so its key counts as changed.
+                plane.pointee.noteConnected(connection.session, at: Instant(nanoseconds: 0), now: loop.now.instant)
             }
             connection.registration = try loop.add(
                 client.descriptor,
@@ -532,6 +535,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     func noteNoInput(of session: ClientSession) { plane.pointee.noteNoInput(of: session, now: loop.now.instant) }
 
     func endWait(of session: ClientSession) { plane.pointee.endWait(of: session) }
+
+    func discardReplies(of session: ClientSession) -> Bool { plane.pointee.discardReplies(of: session) }
 
     func hasClientClosed(_ session: ClientSession) -> Bool {
         ClientConnection.of(session).map { Socket.hasPeerClosed($0.descriptor) } ?? true

@@ -106,6 +106,8 @@ package final class World {
     var monitor = Monitor()
     var faults = FaultScope()
     var batch = DeleteBatch()
+    /// The size of the list of kept deletes in processes that start from now on. It is the default, whatever the buffers are.
+    var keptDeleteBytesMax = KeptDeletes.bytesMax(workers: 1, BufferLimits())
     private(set) lazy var watch = ClusterWatch(self)
     /// A cache, because all nodes compute the same rings.
     private var rings: [RingOrder: RingOrder.Result] = [:]

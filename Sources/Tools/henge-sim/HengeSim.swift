@@ -182,9 +182,6 @@ struct Cluster: ParsableCommand {
                 + " \(outcome.misses) misses,\(rows ?? "")\(disk ?? "")"
                 + " trace \(String(outcome.trace, radix: 16)), took \(took)"
         )
-        for excuse in Excuse.allCases where excuse.isKnownFault && outcome.excuses[excuse] > 0 {
-            print("     known fault: \(excuse)")
-        }
         for failure in outcome.failures { print("     \(failure)") }
         // Flush, so that each result appears at once even in a pipe.
         fflush(nil)

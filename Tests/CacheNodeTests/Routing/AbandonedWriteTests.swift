@@ -69,6 +69,16 @@ import Testing
         #expect(ask("get k\r\ndelete k\r\nget k\r\n") == "VALUE k 0 1\r\n1\r\nEND\r\nDELETED\r\nEND\r\n")
     }
 
+    @Test func `after a reset, reads and listings are skipped, writes are abandoned, and deletes run`() throws {
+        #expect(ask("set k 0 0 1\r\n1\r\nset j 0 0 1\r\n1\r\n") == "STORED\r\nSTORED\r\n")
+        let client = TestClient(worker)
+        let goesOn = worker.plane.discardReplies(of: client.session)
+        client.send("get far k\r\nmg won N30\r\nlru_crawler metadump all\r\nset k 0 0 1\r\n2\r\nmd j\r\n")
+        #expect(goesOn && client.untaken == 0 && worker.plane.requestCount == 0)
+        #expect(ask("get k j won\r\n") == "END\r\n")
+        #expect(worker.plane.counters.abandonedWrites == 1)
+    }
+
     @Test func `a client that is still waiting after a stall is served`() {
         worker.plane.noteStall(now: worker.now.instant)
         #expect(ask("set k 0 0 1\r\n1\r\n") == "STORED\r\n")

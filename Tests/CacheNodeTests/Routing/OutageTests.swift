@@ -10,13 +10,19 @@ import Testing
 
     /// Two workers of a gateway, and a node that has `k`.
     private final class Rig {
-        let node = TestWorker(clusterVersion: .newest)
+        let node: TestWorker
         let list: KeptDeletes
         let workers: [TestWorker]
         var front: TestWorker { workers[0] }
         private var fault: Fault?
 
-        init(version: ClusterVersion = .newest, bytesMax: Int = 1 << 20, rules: ReplicationRules = .all) throws {
+        init(
+            version: ClusterVersion = .newest,
+            bytesMax: Int = 1 << 20,
+            rules: ReplicationRules = .all,
+            disk: TestDisk? = nil
+        ) throws {
+            node = TestWorker(clusterVersion: .newest, disk: disk)
             var configuration = DataPlaneConfiguration()
             configuration.rules = rules
             let list = KeptDeletes(bytesMax: bytesMax, lock: nil)
@@ -35,6 +41,7 @@ import Testing
         func pass(_ milliseconds: UInt64) throws {
             for _ in 0..<(milliseconds / 20) {
                 node.pass(20)
+                if node.disk != nil { node.finishDiskReads() }
                 for worker in workers {
                     worker.pass(20)
                     if fault != .silence { for _ in 0..<2 { try worker.exchange(with: node) } }
@@ -153,6 +160,86 @@ import Testing
         var doubtful: UInt64 = 0
         rig.node.shards.withEach { doubtful += $0.counters.doubtfulDeletes }
         #expect(rig.value == Self.new && doubtful == 1 && rig.list.statistics.count == 0)
+    }
+
+    @Test(arguments: ["md k I\r\n", "md k I T600\r\nmg k v\r\n"], [false, true])
+    func `a later invalidation does not save an item from a kept delete`(requests: String, isOnDisk: Bool) throws {
+        let rig = try Rig(disk: isOnDisk ? TestDisk() : nil)
+        try rig.begin()
+        rig.fail("delete k")
+        try rig.pass(1000)
+        #expect(TestClient(rig.node).ask(requests).hasPrefix("HD"))
+        if isOnDisk { rig.node.demote(["k"]) }
+        try rig.heal()
+        #expect(rig.value == Self.missing && rig.list.statistics.count == 0)
+    }
+
+    @Test func `a kept delete spares a newer item on disk`() throws {
+        let rig = try Rig(disk: TestDisk())
+        try rig.begin()
+        rig.fail("delete k")
+        try rig.pass(1000)
+        rig.store("new")
+        rig.node.demote(["k"])
+        try rig.heal()
+        #expect(rig.value == Self.new && rig.list.statistics.count == 0)
+    }
+
+    @Test(
+        arguments: ["delete k", "md k I", "md k x", "gat -1 k", "mg k T-1", "set k 0 0 2000000"],
+        [false, true]
+    )
+    func `a copy that arrives after its request has failed spares a newer item`(request: String, isOff: Bool) throws {
+        let rig = try Rig(rules: isOff ? .without(\.refusesOvertakenDeletes) : .all)
+        let client = TestClient(rig.front)
+        client.send(request + "\r\n")
+        try rig.begin(.silence)
+        #expect(client.take() != "")
+        rig.store("new")
+        try rig.heal()
+        #expect((rig.value == Self.new) == !isOff)
+    }
+
+    @Test func `a delete that a write has overtaken is sent again while its client waits`() throws {
+        let rig = try Rig()
+        let client = TestClient(rig.front)
+        client.send("delete k\r\n")
+        rig.node.pass(100)
+        rig.store("new")
+        try rig.pass(40)
+        #expect(client.take() == "DELETED\r\n" && rig.value == Self.missing)
+        #expect(rig.node.plane.counters.overtaken > 0)
+    }
+
+    @Test(arguments: [
+        // Each letter is a key: lowercase for a failed set, and uppercase for a failed delete. Three fit.
+        ("abcK", "bcK", 1), ("abcd", "abc", 1), ("KLMa", "KLM", 1), ("abcKLMN", "KLM", 4),
+        ("abcAKL", "AKL", 2), ("AabcKL", "AKL", 2),
+    ])
+    func `in a full list, deletes displace what failed sets have left`(
+        requests: String,
+        kept: String,
+        dropped: Int
+    ) throws {
+        let rig = try Rig(bytesMax: 1000)
+        var settings = CacheAsideSettings()
+        settings.prefixes = ["*"]
+        rig.front.adopt(settings)
+        try rig.begin()
+        for key in requests {
+            rig.fail(key.isUppercase ? "delete \(key.lowercased())" : "set \(key) 0 0 1\r\nx")
+        }
+        // As after a hot restart.
+        let found = try rig.list.contents.deletes.map { delete in
+            var buffer = ByteBuffer()
+            delete.append(to: &buffer)
+            let read = try ByteReader.read(buffer.array()) { reader throws(MalformedBytes) in try KeptDelete(&reader) }
+            let key = read.withFrame { String(decoding: $0.key, as: UTF8.self) }
+            return read.cause == .delete ? key.uppercased() : key
+        }
+        #expect(Set(found.joined()) == Set(kept) && rig.list.statistics.dropped == dropped)
+        try rig.heal()
+        #expect(rig.list.statistics.bytes == 0)
     }
 
     @Test func `a failed set leaves a delete under cache-aside`() throws {

@@ -61,6 +61,19 @@ import Testing
         }
     }
 
+    @Test func `a connection that is reset fetches no more values, and reaches the delete behind them`() throws {
+        #expect(TestClient(worker).ask("set near 0 0 1\r\nx\r\n") == "STORED\r\n")
+        let client = TestClient(worker)
+        client.send("get" + String(repeating: " far", count: 100) + "\r\ndelete near\r\n")
+        try serve([client])
+        #expect(statistics.deferredReads > 0 && client.untaken > 0)
+        let goesOn = worker.plane.discardReplies(of: client.session)
+        try serve([client]) { Issue.record("a value is fetched") }
+        _ = client.take()
+        #expect(goesOn && client.untaken == 0 && worker.plane.requestCount == 0 && statistics.clientBytes == 0)
+        #expect(TestClient(worker).ask("get near\r\n") == "END\r\n")
+    }
+
     @Test func `a multi-get that is not read takes bounded memory, and later delivers every value`() throws {
         let client = TestClient(worker)
         client.send("get" + String(repeating: " far", count: 100) + "\r\n")

@@ -32,6 +32,10 @@ package struct ReplicationRules: RuleSet {
     package var forwardsWritesAsOverdue = true
     /// A forwarded write is returned to its coordinator if its key has changed since it became overdue.
     package var refusesOvertakenWrites = true
+    /// So is a forwarded delete, or a read that changes its item.
+    package var refusesOvertakenDeletes = true
+    /// The writes and deletes that have arrived are executed although their connection can take no more replies.
+    package var executesInputAfterReset = true
     /// Requests of a node's earlier generation are not read after those of a later one.
     package var ignoresOldGenerations = true
     /// A replica applies deletes.
@@ -110,6 +114,10 @@ package struct ReplicationRules: RuleSet {
     package var keptDeletesSpareNewerItems = true
     /// A kept delete outdates the refills of its key in any case.
     package var keptDeletesOutdateRefills = true
+    /// A kept delete does not spare an item that is marked stale, whose version dates only the mark.
+    package var keptDeletesRemoveStaleItems = true
+    /// In a full list, a client's delete takes the place of those that failed sets have left.
+    package var deletesDisplaceFailedSets = true
 
     // MARK: The disk tier
 

@@ -101,6 +101,12 @@ package enum Socket {
     /// Whether the peer has closed at least its own side, even if some of its input is still unread.
     package static func hasPeerClosed(_ descriptor: Int32) -> Bool { clinux_has_peer_closed(descriptor) != 0 }
 
+    /// Ends a connection in both directions. Reads still return what has arrived, and then the end.
+    package static func shutDown(_ descriptor: Int32) {
+        // It fails only if the connection has ended already.
+        _ = Glibc.shutdown(descriptor, Int32(SHUT_RDWR))
+    }
+
     /// Makes the kernel find out whether a silent peer still exists: a probe after `idleSeconds` of silence, then one
     /// each `intervalSeconds`, and the connection fails after `probesMax` without an answer.
     package static func setKeepAlive(

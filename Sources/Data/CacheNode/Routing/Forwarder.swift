@@ -82,7 +82,7 @@ struct Forwarder<Tag>: ~Copyable {
         let epoch = routes.epoch(of: request.pointee.slice)
         request.pointee.address(to: peer, id: id, epoch: epoch, replyWorker: isAnswerable ? UInt8(worker) : nil, now)
         if request.pointee.isRemembered { sign(request, turn.context) }
-        if request.pointee.isAbandonable {
+        if request.pointee.hasAbandonableTime {
             request.pointee.setAbandonableTime(at: peer, &clocks, endsByTimeout: endsByTimeout, now)
         }
         if request.pointee.needsCurrentFrame { return sendCurrentFrame(of: request, to: peer, &turn) }

@@ -79,7 +79,9 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         var frame = entry.pointee.frame
         if frame.returnsValue { frame.allowanceBytes = UInt64(truncatingIfNeeded: configuration.buffers.tinyBytes) }
         // Makes room in the frame; each attempt sets the time.
-        if AbandonedWrite.concerns(frame.verb) { frame.abandonableAt = .max }
+        if !frame.isRead, configuration.rules.refusesOvertakenDeletes || AbandonedWrite.concerns(frame.verb) {
+            frame.abandonableAt = .max
+        }
         if frame.writer != 0, !routes.checksAbandonedKeys { frame.writer = 0 }
         let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
         let timeout =

@@ -34,7 +34,9 @@ struct PendingRequest<Tag> {
     let isRead: Bool
     let isPlainRead: Bool
     let returnsValue: Bool
-    /// Whether it matters if the client closes. The frame has an `abandonableAt` then.
+    /// Whether the frame has an `abandonableAt`, so that a copy which is stuck on a link spares later writes.
+    let hasAbandonableTime: Bool
+    /// Whether it matters if the client closes.
     private(set) var isAbandonable: Bool
     /// What is done in its place; `execute` unless it is abandoned.
     private(set) var substitute = AbandonedWrite.execute
@@ -90,6 +92,7 @@ struct PendingRequest<Tag> {
         returnsValue = frame.returnsValue
         verb = frame.verb
         (cacheAside, bound) = (frame.cacheAside, frame.bound)
+        hasAbandonableTime = frame.abandonableAt != 0
         isAbandonable = AbandonedWrite.concerns(frame.verb)
         isRepeatable = returnsValue && frame.exptime >= 0
         transferBytes = frame.value.count
@@ -115,7 +118,7 @@ struct PendingRequest<Tag> {
     /// Whether `frame` is not what the primary is to get, because it lacks a time or the substitute.
     @inline(__always)
     var needsCurrentFrame: Bool {
-        if case .execute = substitute { isKept || (mayBeDone && isNonIdempotent) } else { true }
+        if case .execute = substitute { isKept || verb == .discard || (mayBeDone && isNonIdempotent) } else { true }
     }
 
     /// The request as it is to be executed now. A substitute keeps the request id, so a primary that has executed the write
@@ -125,7 +128,7 @@ struct PendingRequest<Tag> {
     func currentFrame(sentAt: UInt64?, _ context: Context) -> RequestFrame {
         var frame = decodedFrame
         frame.sentAt = sentAt ?? 0
-        if substitute != .execute || sentAt == nil { frame.abandonableAt = 0 }
+        if sentAt == nil || (substitute != .execute && substitute != .deleteKey) { frame.abandonableAt = 0 }
         if isKept {
             frame.abandonedAgeMilliseconds = UInt32(clamping: context.latestInstant.milliseconds(since: since) + 1)
             // What is known of the primary's clock dates from before the outage.
@@ -220,7 +223,8 @@ struct PendingRequest<Tag> {
         bytes.storeBytes(of: age.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
     }
 
-    /// Writes into the frame of an abandonable write from when its client may have given up. It has just been seen waiting.
+    /// Writes into the frame from when its client may have given up. An abandonable write has just been seen waiting. Other
+    /// requests run whether or not the client waits, so only their time on the way counts.
     @inline(__always)
     mutating func setAbandonableTime(
         at primary: PeerNumber,
@@ -228,9 +232,10 @@ struct PendingRequest<Tag> {
         endsByTimeout: Bool,
         _ now: Instant
     ) {
-        let waited = min(hasWaited ? .max : now.milliseconds(since: waitsSince), AbandonedWrite.overdueMilliseconds)
-        var left =
-            AbandonedWrite.overdueMilliseconds &- waited &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)
+        var left = AbandonedWrite.overdueMilliseconds &+ AbandonedWrite.graceMilliseconds(refusals: refusalCount)
+        if isAbandonable {
+            left &-= min(hasWaited ? .max : now.milliseconds(since: waitsSince), AbandonedWrite.overdueMilliseconds)
+        }
         // A client that gets the timeout's error carries on without closing.
         if endsByTimeout { left = min(left, ClockRates.atLeast(deadline.milliseconds(since: now))) }
         let time = max(1, clocks.milliseconds(of: primary, now: now) &+ left)

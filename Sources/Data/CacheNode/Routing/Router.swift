@@ -442,6 +442,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if request.pointee.row == nil { coordinator.attempt(id, request, at: peer, &delegate, &turn) }
     }
 
+    /// Ends a deferred read as a miss.
+    mutating func miss(_ id: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
+        guard let request = coordinator.requests[id] else { preconditionFailure("request \(id) is not deferred") }
+        coordinator.follow(.reply(ReplyView(reply: .miss())), id, request, &delegate, &turn)
+    }
+
     /// Forgets a deferred read.
     mutating func cancel(_ id: UInt64) { coordinator.requests.cancel(id) }
 

@@ -181,8 +181,14 @@ package struct AbandonmentWatch {
             storage.pointee.abandonment.probedAt = now
             guard probe?.hasClientClosed(session) == true else { return false }
         }
-        storage.pointee.abandonment.isAbandoned = true
-        storage.pointee.abandonment.suspectUntil = .distantFuture
+        abandonWrites(of: session)
         return true
+    }
+
+    /// Makes all the session's remaining writes abandoned.
+    func abandonWrites(of session: ClientSession) {
+        guard isEnabled else { return }
+        session.storage.pointee.abandonment.isAbandoned = true
+        session.storage.pointee.abandonment.suspectUntil = .distantFuture
     }
 }

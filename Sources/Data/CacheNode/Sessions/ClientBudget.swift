@@ -37,6 +37,8 @@ struct ClientBudget {
         case fetch(UInt64)
         /// Forget a deferred read, whose client is gone.
         case cancel(UInt64)
+        /// End a deferred read as a miss, because its reply would be discarded.
+        case miss(UInt64)
         /// Go on receiving a large request.
         case receive(ClientSession)
     }
@@ -254,6 +256,10 @@ struct ClientBudget {
         if session.isGone {
             grants += storage.pointee.load.cancelDeferred().map(Grant.cancel)
             return true
+        }
+        while session.discardsReplies, let read = storage.pointee.load.firstDeferred {
+            storage.pointee.load.fetchFirst()
+            grants.append(.miss(read.id))
         }
         while let read = storage.pointee.load.firstDeferred {
             let fit = fit(read.valueBytes, at: read.place, storage)

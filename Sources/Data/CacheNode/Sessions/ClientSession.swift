@@ -125,6 +125,9 @@ package final class ClientSession {
         set { storage.pointee.isGone = newValue }
     }
 
+    /// See `DataPlane.discardReplies`.
+    package var discardsReplies: Bool { storage.pointee.state.discardsReplies }
+
     /// Whether nothing is to be sent and no answer is outstanding: a graceful stop waits for it.
     package var isIdle: Bool { !hasPlaces && storage.pointee.replies.output.isEmpty }
 

@@ -270,9 +270,11 @@ struct Responder: ~Copyable, RouterDelegate {
                 valueBytes: reply.value.count
             )
             if request.pointee.tag.place != nil, !session.isGone { scheduler.equip(session) }
-            let isSent = reply.value.count >= Self.sentBytesMin && send(reply, of: request, to: session)
+            let needsNoCopy =
+                reply.value.count >= Self.sentBytesMin
+                && (session.discardsReplies || send(reply, of: request, to: session))
             session.fill(request.pointee.tag.place) {
-                guard !isSent else { return }
+                guard !needsNoCopy else { return }
                 request.pointee.tag.format.write(request.pointee.key, reply, timedOut: ending == .unserved, to: &$0)
             }
             if refills.isOn, isNext { refills.noteReplies(after: request, session, abandonment, now) }
@@ -312,7 +314,9 @@ struct Responder: ~Copyable, RouterDelegate {
     }
 
     func admits(valueBytes: Int, for owed: OwedReply) -> Bool {
-        owed.session._withUnsafeGuaranteedRef { $0.isGone || budget.admits(valueBytes, at: owed.place, of: $0) }
+        owed.session._withUnsafeGuaranteedRef {
+            $0.isGone || $0.discardsReplies || budget.admits(valueBytes, at: owed.place, of: $0)
+        }
     }
 
     mutating func reserve(valueBytes: Int, for owed: OwedReply) -> Bool {

@@ -245,9 +245,12 @@ struct SessionDispatcher: ~Copyable {
             storage.pointee.waitsForRequest = true
             return false
         }
-        if storage.pointee.state.isRestricted, refuse(entry, session) {
-            if entry.pointee.details.format.command.isRead { router.countDeniedRead() }
-            return true
+        if storage.pointee.state.isRestricted {
+            if session.discardsReplies, !entry.pointee.frame.isNonIdempotent { return true }
+            if refuse(entry, session) {
+                if entry.pointee.details.format.command.isRead { router.countDeniedRead() }
+                return true
+            }
         }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
@@ -307,6 +310,7 @@ struct SessionDispatcher: ~Copyable {
             switch grant {
             case .fetch(let id): router.fetch(id, &responder, &turn)
             case .cancel(let id): router.cancel(id)
+            case .miss(let id): router.miss(id, &responder, &turn)
             case .receive(let session): responder.scheduler.resume(session)
             }
         }
@@ -520,6 +524,7 @@ struct SessionDispatcher: ~Copyable {
     /// Fetches the next parts of a session's key listing, once no earlier answer waits.
     @inline(never)
     private mutating func advanceListing(_ session: ClientSession, _ router: inout ClientRouter, _ turn: inout Turn) {
+        if session.discardsReplies { session.storage.pointee.state.listing = nil }
         for _ in 0..<Self.listingPartsPerTurnMax {
             guard !session.hasPlaces, session.hasRoom, let listing = session.storage.pointee.state.listing else {
                 break

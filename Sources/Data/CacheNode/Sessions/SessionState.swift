@@ -22,8 +22,10 @@ package struct SessionState: Sendable {
     var isClosing = false
     var login = LoginState.done
     private(set) var rights = Rights.all
-    /// The client lacks some right, so each request must be checked.
+    /// The client lacks some right or gets no replies, so each request must be checked.
     private(set) var isRestricted = false
+    /// See `DataPlane.discardReplies`. No restart passes it on, because the next process sees the state of the socket.
+    private(set) var discardsReplies = false
     var isSecured = false
     /// The admin port has opened the session, which no restart passes on.
     var isAdministrator = false
@@ -53,6 +55,8 @@ package struct SessionState: Sendable {
     /// A connection keeps the first number that it gets.
     mutating func assignWriter(_ number: @autoclosure () -> UInt32) { if writer == 0 { writer = number() } }
 
+    mutating func discardReplies() { (discardsReplies, isRestricted) = (true, true) }
+
     mutating func beginWatching(_ topics: WatchTopics) {
         watched = topics
         parser.skipRest()
@@ -78,7 +82,7 @@ package struct SessionState: Sendable {
         precondition(mayBecome(credential.user), "user \(credential.user.name) would leave tenant \(tenant)")
         self.credential = isRevocable ? credential : nil
         rights = credential.user.rights
-        isRestricted = credential.user.rights != .all
+        isRestricted = credential.user.rights != .all || discardsReplies
         tenant = credential.user.tenant.map { StoredKey.number(ofTenant: $0) } ?? 0
         login = .done
     }

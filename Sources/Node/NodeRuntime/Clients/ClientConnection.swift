@@ -122,8 +122,7 @@ final class ClientConnection: EventHandler {
     private func ready(_ events: Ready, _ worker: Worker) {
         guard !isClosed else { return }
         if events.contains(.error) || (events.contains(.hangup) && !events.contains(.readable)) {
-            worker.close(self)
-            return
+            return shutDown(worker)
         }
         noteNoInput(worker)
         isPolled = true
@@ -179,6 +178,7 @@ final class ClientConnection: EventHandler {
             }
         case .wouldBlock:
             isReadable = tls?.hasFilledRoom ?? false
+            if !isReadable, session.discardsReplies { return worker.close(self) }
             if isReadable || tls?.hasOutput ?? false { worker.touch(self) }
         case .closed:
             // Requests that have already arrived still get their replies.
@@ -278,6 +278,7 @@ final class ClientConnection: EventHandler {
     /// Sends once, and schedules the session for the next iteration if it has more work.
     func flush(now: Instant, isStopping: Bool, _ worker: Worker) {
         guard !isClosed, !isBlocked else { return }
+        if session.discardsReplies { return discardOutput(worker) }
         if let until = session.cork(now: now, hasInput: isReadable) {
             worker.cork(self, until: until)
             return
@@ -295,9 +296,7 @@ final class ClientConnection: EventHandler {
             switch sent {
             case .all: break
             case .wouldBlock: isBlocked = true
-            case .failed:
-                worker.close(self)
-                return
+            case .failed: return shutDown(worker)
             }
         }
         if isBlocked {
@@ -307,13 +306,40 @@ final class ClientConnection: EventHandler {
         }
         // A request that has come only in part is not taken yet: the client sees a closed connection between
         // requests, as after an idle time-out.
-        if session.isIdle, !session.wantsResume, session.isClosing || isAtEnd || isStopping || mustLeave {
+        if session.isIdle, !session.wantsResume,
+            session.isClosing || isAtEnd || mustLeave
+                || (isStopping && !((isReadable || !input.pointee.isEmpty) && hasClientClosed))
+        {
             worker.close(self)
             return
         }
         // A full session waits for other nodes, whose responses trigger another flush.
         if session.wantsResume ? session.hasRoom : isReadable && mayRead { worker.goOnLater(self) }
     }
+
+    /// Ends the connection for the client, and closes it when the session has taken the requests that have arrived.
+    func shutDown(_ worker: Worker) {
+        guard !isClosed else { return }
+        if !session.discardsReplies {
+            guard tls?.isEstablished != false, worker.discardReplies(of: session) else { return worker.close(self) }
+            tls?.close(descriptor)
+            Socket.shutDown(descriptor)
+            isBlocked = false
+        }
+        discardOutput(worker)
+    }
+
+    /// Takes the place of `flush` after `shutDown`. No further event will come, so the socket is read until its end.
+    private func discardOutput(_ worker: Worker) {
+        session.output.removeAll()
+        worker.reclaim(session, sentBytes: 0)
+        if isAtEnd || session.isClosing || mustLeave { return worker.close(self) }
+        isReadable = true
+        if session.wantsResume ? session.hasRoom : mayRead { worker.goOnLater(self) }
+    }
+
+    /// A client that has closed repeats none of its requests, so a stop or restart lets the session take them first.
+    private var hasClientClosed: Bool { Socket.hasPeerClosed(descriptor) }
 
     /// Frees the unused room for input if the client has been silent since before `limit`.
     func trimInput(silentSince limit: UInt64) {
@@ -333,7 +359,9 @@ final class ClientConnection: EventHandler {
     }
 
     /// Whether a hot restart could now pass it on, or close it between requests.
-    var isQuiet: Bool { session.isExportable && (isKeepable || session.isIdle) }
+    var isQuiet: Bool {
+        session.isExportable && (isKeepable || (session.isIdle && (input.pointee.isEmpty || !hasClientClosed)))
+    }
 
     /// Whether the connection stays busy because its client does not read.
     var isStuck: Bool { isBlocked && !isQuiet }

@@ -22,6 +22,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case longStall
     /// An update fails in an outage: a delete between a miss and its refill, or a `set` after the refill.
     case failedDelete, failedSet
+    /// A delete fails after the refills of other keys have filled the list of kept deletes.
+    case failedRefills
     /// Fifty readers miss one key.
     case crowd
     /// A read need not wait: another request follows it, its own connection has the open miss, the refilling client
@@ -48,6 +50,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
 struct AsideRaceScript {
     /// A read that takes longer has waited for a refill.
     private static let promptMilliseconds: UInt64 = 40
+    /// A kept delete takes more than 200 bytes. The list still has room for all deletes of the other clients.
+    private static let failedRefillCount = 600
 
     private let applications: Applications
     private let world: World
@@ -115,7 +119,12 @@ struct AsideRaceScript {
             }
             world.settle(within: 60_000)
         case .longStall: stall()
-        case .failedDelete, .failedSet: failUpdate(bySet: race == .failedSet)
+        case .failedDelete, .failedSet: failUpdate(race)
+        case .failedRefills:
+            let usualBytes = world.keptDeleteBytesMax
+            restartCoordinator(keptDeleteBytesMax: Self.failedRefillCount * 200)
+            failUpdate(race)
+            restartCoordinator(keptDeleteBytesMax: usualBytes)
         case .crowd:
             var isDone = false
             applications.startCrowd(of: 50) { isDone = true }
@@ -281,14 +290,25 @@ struct AsideRaceScript {
     }
 
     /// The reader is on the side with the quorum, and the updater's coordinator is cut off.
-    private func failUpdate(bySet: Bool) {
+    private func restartCoordinator(keptDeleteBytesMax: Int) {
+        world.keptDeleteBytesMax = keptDeleteBytesMax
+        world.restartCoordinator(machine)
+        world.run(milliseconds: 1000)
+        world.settle(within: 60_000)
+    }
+
+    private func failUpdate(_ race: AsideRace) {
+        let (bySet, isRefilledFirst) = (race == .failedSet, race != .failedDelete)
         world.partition([0], [1, 2])
         world.run(milliseconds: OutageRaceScript.outageMilliseconds)
         read(on: other)
         let value = query()
-        if bySet {
+        if isRefilledFirst {
             store(value, on: other)
             world.run(milliseconds: 1000)
+        }
+        for number in 0..<Self.failedRefillCount where race == .failedRefills {
+            first.send("set \(name):\(number) 0 0 1\r\n1\r\n", expecting: .line) { _ in }
         }
         let ticket = applications.rows.commit(key, at: world.time)
         var (answer, isDone): (Answer?, Bool) = (nil, false)
@@ -297,7 +317,7 @@ struct AsideRaceScript {
         }
         wait { isDone }
         guard case .error = answer else { return world.fail("an update has not failed in an outage") }
-        if !bySet {
+        if !isRefilledFirst {
             // The kept delete spares this newer refill, which the first reader's must not replace.
             let later = ApplicationConnection(world, to: world.nodes[1], address: applications.newSeed())
             read(on: later)
@@ -308,7 +328,7 @@ struct AsideRaceScript {
         world.run(milliseconds: 2000)
         // The kept delete has been carried out by now.
         applications.rows.acknowledge(ticket, at: world.time)
-        if bySet { world.run(milliseconds: 1) } else { store(value, on: other) }
+        if isRefilledFirst { world.run(milliseconds: 1) } else { store(value, on: other) }
         read(on: other)
         world.settle(within: 60_000)
     }

@@ -31,14 +31,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case staleInSplit = "stale: both sides of a split were serving"
     case doubtfulDelete = "stale: a kept delete has spared an item whose age was in doubt"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
-
-    // Known faults of the product. Each excuse is to be removed with its fault.
-    /// A reply to a client that has closed draws a reset, and the worker then closes the connection with its input.
-    case closeDropsPipelinedDeletes = "known fault: the unread deletes of a client that timed out never ran"
-    /// A copy of the delete stays in a link's send queue, and runs as a new request when the link works again.
-    case queuedDeleteRunsLate = "known fault: a failed delete has removed an item that was written after its retries"
-
-    package var isKnownFault: Bool { rawValue.hasPrefix("known fault") }
 }
 
 /// How often each excuse was used.

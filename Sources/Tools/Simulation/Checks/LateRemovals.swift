@@ -1,7 +1,7 @@
 /// Deletes that have failed, and abandoned writes that turn into deletes.
 ///
-/// While its coordinator retries one, and when such an attempt arrives late, it removes whatever its key has. Afterwards it
-/// may remove only what was written before.
+/// While its coordinator retries one, it removes whatever its key has. Afterwards it may remove only what was written
+/// before, however late a copy arrives.
 struct LateRemovals {
     /// The connection that a request came from.
     struct Source: Equatable {
@@ -11,9 +11,8 @@ struct LateRemovals {
 
     private struct Removal {
         var excuse: Excuse
-        /// Until when an attempt may be sent, and until when one may have been executed.
+        /// Until when an attempt may be sent.
         var retriedUntil: UInt64
-        var arrivedAt: UInt64 = 0
     }
 
     /// A request's 5 s, by the slowest clock.
@@ -22,8 +21,6 @@ struct LateRemovals {
     /// By the key's hash. Looked up only.
     private var removals: [UInt64: Removal] = [:]
     private var retried: [(hash: UInt64, source: Source, until: UInt64)] = []
-    /// When each frame with a delete was first sent, by a hash of its bytes. Looked up only.
-    private var sentAt: [UInt64: UInt64] = [:]
 
     mutating func add(_ hash: UInt64, _ excuse: Excuse, from source: Source, at time: UInt64) {
         removals[hash] = Removal(excuse: excuse, retriedUntil: time + Self.retryNanoseconds)
@@ -39,16 +36,7 @@ struct LateRemovals {
         }
     }
 
-    mutating func noteSent(frame: UInt64, at time: UInt64) { sentAt[frame] = sentAt[frame] ?? time }
-
-    mutating func noteArrival(frame: UInt64, for hash: UInt64, at time: UInt64) {
-        guard let sent = sentAt[frame], let removal = removals[hash], sent <= removal.retriedUntil else { return }
-        removals[hash]?.arrivedAt = time
-    }
-
     func excuse(for hash: UInt64, storedAt: UInt64) -> Excuse? {
-        guard let removal = removals[hash], storedAt <= max(removal.retriedUntil, removal.arrivedAt) else { return nil }
-        let isLate = removal.excuse == .failedDelete && storedAt > removal.retriedUntil
-        return isLate ? .queuedDeleteRunsLate : removal.excuse
+        removals[hash].flatMap { storedAt <= $0.retriedUntil ? $0.excuse : nil }
     }
 }

@@ -2,7 +2,6 @@ import CacheNode
 import CacheStore
 import ClusterControl
 import ClusterCore
-import PeerProtocol
 
 // Finds the excuse for a miss or an error, and fails the run if there is none. Keys have the names that `History` uses.
 
@@ -187,21 +186,6 @@ extension World {
             let process = (nodes + gatewayMachines).first { ObjectIdentifier($0) == source.machine }?.process
             return process.map { $0.isPaused || $0.clients.contains { $0.isClosed && $0.index == source.client } }
                 ?? false
-        }
-    }
-
-    /// Notes the deletes among the frames that a worker sends or receives.
-    func watchRemovals(in frames: UnsafeRawBufferPointer, areSent: Bool) {
-        var rest = frames
-        while let (kind, body, count) = try? Frame.next(in: rest) {
-            rest = UnsafeRawBufferPointer(rebasing: rest[count...])
-            guard kind == .request, let frame = try? RequestFrame(body), frame.verb == .delete || frame.verb == .discard
-            else { continue }
-            if areSent {
-                removals.noteSent(frame: KeyHash.hash(body), at: time)
-            } else {
-                removals.noteArrival(frame: KeyHash.hash(body), for: KeyHash.hash(frame.key), at: time)
-            }
         }
     }
 }

@@ -325,17 +325,19 @@ extension World {
     func collect(_ client: Client) {
         guard let session = client.session, let process = client.process else { return }
         if !session.output.isEmpty {
-            if areAnswersOutdated(process) {
+            if !session.discardsReplies, areAnswersOutdated(process) {
                 // The iteration may have used the read permit of any slice.
                 let hasUsedPermit = process.threads.contains { $0.turn.permittedUntil != .distantFuture }
                 let request = FailedRequest(sentAt: time, coordinator: process.node, keys: hasUsedPermit ? nil : [])
                 judgeFailure(.errorInFault, request, "\(process.node.name) closed a connection")
-                client.lose(in: self)
-                process.clients.removeAll { $0 === client }
-                return
+                return shutDown(client, process)
             }
             let sent = session.output.array()
-            if !client.isClosed { client.output += sent } else if !client.input.isEmpty { drawReset(client, process) }
+            if !client.isClosed {
+                client.output += sent
+            } else if !client.input.isEmpty, !session.discardsReplies {
+                drawReset(client, process)
+            }
             client.heardAt = time
             session.output.removeAll()
             process.workers[client.thread - 1].plane.reclaim(session, sentBytes: sent.count)

@@ -12,8 +12,6 @@ struct DeleteBatch {
     private var numbers = 0..<0
     /// Who has taken the deletes, and when; nil if nobody has.
     private var receiver: (process: Process, time: UInt64)?
-    /// Keys whose deletes were unread when their connection was reset. Looked up only.
-    private var unread: Set<Substring> = []
     /// The receiver's cluster time has stood still since, so it has dated its kept deletes too early.
     private var hasTimeStoodStill = false
 
@@ -58,13 +56,6 @@ struct DeleteBatch {
         world.batch.hasTimeStoodStill = true
     }
 
-    /// A node has closed a connection with this input.
-    mutating func noteUnread(_ input: [UInt8]) {
-        for line in String(decoding: input, as: UTF8.self).split(separator: "\r\n") where line.hasPrefix("delete d") {
-            unread.insert(line.dropFirst("delete ".count))
-        }
-    }
-
     /// Fails if an item is left. The documented limits apply: kept deletes end with their process, and spare an item if
     /// the clocks disagree about its age.
     static func check(in world: World) {
@@ -76,12 +67,7 @@ struct DeleteBatch {
         _ = world.countFailures(of: world.batch.numbers, expecting: .values) {
             "get \(key($0))\r\n"
         } isGood: { number, answer, _ in
-            guard case .values(let values) = answer, !values.isEmpty else { return true }
-            if world.batch.unread.contains(key(number)[...]) {
-                world.history.use(.closeDropsPipelinedDeletes)
-            } else {
-                left.append(key(number))
-            }
+            if case .values(let values) = answer, !values.isEmpty { left.append(key(number)) }
             return true
         }
         guard let first = left.first else { return }

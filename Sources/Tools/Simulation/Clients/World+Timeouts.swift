@@ -35,8 +35,11 @@ extension World {
     }
 
     /// The client closes its connection. What it has sent stays in the node's socket.
-    func hangUp(_ client: Client) {
-        guard let process = client.process, let session = client.session else { return }
+    ///
+    /// - Returns: the holder of that input.
+    @discardableResult
+    func hangUp(_ client: Client) -> Client? {
+        guard let process = client.process, let session = client.session else { return nil }
         let remnant = Client(index: client.index, seed: 0)
         (remnant.process, remnant.thread, remnant.session) = (process, client.thread, session)
         (remnant.input, remnant.isClosed, remnant.address) = (client.input, true, client.address)
@@ -46,17 +49,25 @@ extension World {
         process.clients.removeAll { $0 === client }
         process.clients.append(remnant)
         schedule(.clientInput(remnant, life: remnant.life), after: 1000)
+        return remnant
     }
 
-    /// A reply has gone to a client that has closed. Its kernel responds with a reset, at which a worker closes the
-    /// connection and discards the input that it has not taken.
+    /// A reply has gone to a client that has closed. Its kernel responds with a reset.
     func drawReset(_ remnant: Client, _ process: Process) {
         after(2 * network.delay(using: &random)) { [unowned self] in
-            guard remnant.process === process, !process.isPaused, !remnant.input.isEmpty else { return }
+            guard remnant.process === process, process.isAlive, !process.isPaused, !remnant.input.isEmpty,
+                remnant.session?.discardsReplies == false
+            else { return }
             log("the connection of client \(remnant.index) is reset with \(remnant.input.count) unread bytes")
-            batch.noteUnread(remnant.input)
-            remnant.disconnect()
+            shutDown(remnant, process)
             finishTurn(process, process.threads[remnant.thread])
         }
+    }
+
+    /// A worker sends no more replies on a connection, and goes on with the input that it has.
+    func shutDown(_ client: Client, _ process: Process) {
+        guard let remnant = client.isClosed ? client : hangUp(client), let session = remnant.session else { return }
+        guard process.workers[remnant.thread - 1].plane.discardReplies(of: session) else { return remnant.disconnect() }
+        schedule(.clientInput(remnant, life: remnant.life), after: 1000)
     }
 }

@@ -34,5 +34,30 @@ extension ReplicationControl {
             breaks: .freshRows,
             in: "nodes=3 workers=2 clients=0 aside=mixed asideThreads=0; race failedDelete"
         ),
+        ReplicationControl(
+            "keptDeletesRemoveStaleItems",
+            NodeRules(.without(\.keptDeletesRemoveStaleItems)),
+            breaks: .nothingStale,
+            in: "nodes=3 workers=2 clients=0; outageRace invalidations"
+        ),
+        ReplicationControl(
+            "deletesDisplaceFailedSets",
+            NodeRules(.without(\.deletesDisplaceFailedSets)),
+            breaks: .freshRows,
+            in: "nodes=3 workers=2 clients=0 aside=mixed asideThreads=0; race failedRefills"
+        ),
+        ReplicationControl(
+            "refusesOvertakenDeletes",
+            NodeRules(.without(\.refusesOvertakenDeletes)),
+            breaks: .survival,
+            in: "nodes=3 workers=2 clients=0 gateways=1; outageRace newerItems"
+        ),
+        ReplicationControl(
+            "executesInputAfterReset",
+            NodeRules(.without(\.executesInputAfterReset)),
+            breaks: .deletesRun,
+            in: "nodes=3 clients=0; storeBatch 200; run 1000; crash n3; deleteBatch 300; run 1500; startAll; "
+                + "settle 60000; checkBatch"
+        ),
     ]
 }

@@ -10,6 +10,8 @@ package enum Invariant: String, Sendable {
     case nothingLost = "LOST"
     case noNeedlessEviction = "ITEMS"
     case nothingStale = "STALE"
+    /// The deletes that have arrived are carried out although their client has closed.
+    case deletesRun = "DROPPED DELETES"
     case nothingTwice = "TWICE"
     /// An item that was missing does not come back.
     case nothingReturns = "RETURNED"

@@ -148,10 +148,8 @@ extension World {
 
     // MARK: - The new process
 
-    /// The list has the default size, whatever the buffers are.
     func makeKeptDeletes(_ inherited: KeptDeletes.Contents?) -> KeptDeletes {
-        let bytesMax = KeptDeletes.bytesMax(workers: 1, BufferLimits())
-        return KeptDeletes(bytesMax: bytesMax, inherited: inherited ?? .init(), lock: nil)
+        KeptDeletes(bytesMax: keptDeleteBytesMax, inherited: inherited ?? .init(), lock: nil)
     }
 
     func adopt(_ kept: [KeptClient], _ process: Process) {

@@ -146,7 +146,6 @@ extension World {
             if areOutdated, thread.rules.carriesAnswers(connection.id) || thread.gatewayLinks[connection.id] != nil {
                 close(connection, by: process, thread)
             } else if !bytes.isEmpty, thread.links[connection.id] != nil {
-                if thread.role == .worker { bytes.withUnsafeBytes { watchRemovals(in: $0, areSent: true) } }
                 transmit(bytes, connection, toOpener: !isOpener)
             }
         }
@@ -266,7 +265,6 @@ extension World {
         if thread.role == .replication { process.tierWatch.fetchedBytes += bytes.count }
         var isAdmitting = false
         bytes.withUnsafeBytes { raw in
-            if thread.role == .worker { watchRemovals(in: raw, areSent: false) }
             if thread.role == .worker, thread.gatewayLinks[connection.id] == nil {
                 let (worker, now) = (process.workers[thread.index - 1], process.node.instant(at: time))
                 worker.plane.noteProgress(of: toOpener ? connection.peer : connection.acceptorPeer, now: now)

@@ -16,6 +16,8 @@ package enum OutageRace: String, CaseIterable, Sendable {
     case hotRestart
     /// The keys are written again on the other side, and those items stay.
     case newerItems
+    /// The items are marked stale on the other side, which does not save them.
+    case invalidations
 }
 
 /// Runs one `OutageRace` on keys that the other clients do not use.
@@ -55,6 +57,7 @@ struct OutageRaceScript {
         if race == .hotRestart { world.restartCoordinator(machine) }
         world.run(milliseconds: Self.outageMilliseconds)
         if race == .newerItems { storeAll() }
+        if race == .invalidations { invalidateAll() }
         world.heal()
         if race == .earlyReads { readWhileServiceReturns() }
         world.settle(within: 60_000)
@@ -97,6 +100,13 @@ struct OutageRaceScript {
     private func storeAll() {
         let client = ScriptedClient(world, at: 2)
         for key in keys where client.set(key).wait()?.line != "STORED" { world.fail("r\(key) was not stored") }
+    }
+
+    private func invalidateAll() {
+        let connection = ApplicationConnection(world, to: world.nodes[2], address: 0)
+        for key in keys { connection.send("md \(world.registers[key]) I\r\n", expecting: .line) { _ in } }
+        _ = world.run(atMostMilliseconds: World.clientPatienceMilliseconds) { connection.isIdle }
+        connection.close()
     }
 
     private func expectNoValue(in reply: Answer?) {

@@ -48,7 +48,9 @@ struct ShardDisk {
     ) -> WriteDecision? {
         guard let disk = core.store.disk else { return nil }
         let (hash, now) = (operation.hash, turn.now)
-        let needsRecord = operation.needsItem && core.store.isOnDisk(hash: hash, now: now)
+        var needsItem = operation.needsItem
+        if frame.isKeptDelete, ItemAge.needsRecord(for: frame, hash: hash, core, turn.context) { needsItem = true }
+        let needsRecord = needsItem && core.store.isOnDisk(hash: hash, now: now)
         // Whatever enters the memory pushes as much out of it.
         if needsRecord || frame.value.count >= max(1, disk.configuration.itemBytesMin),
             core.configuration.rules.throttlesForDisk, disk.pressure(now: now.instant) != .none

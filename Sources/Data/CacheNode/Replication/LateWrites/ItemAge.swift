@@ -7,6 +7,9 @@ import PeerProtocol
 /// The item's version has the cluster time of its write. The delete is dated twice: by the coordinator's cluster time when it
 /// arrived, and by its age. A drifting clock, a pause and a correction of the cluster time each make only one of the two too
 /// late, so the earlier one counts.
+///
+/// An invalidation (`md` with `I`) and the win that follows it renew the version, but not the value. So a stale item counts
+/// as older: its value has to be recomputed in any case.
 enum ItemAge {
     /// The item is older than the delete, or there is none.
     case older
@@ -27,6 +30,7 @@ enum ItemAge {
         guard core.configuration.rules.keptDeletesSpareNewerItems,
             let item = core.store.peekItem(hash: hash, key: delete.key, now: now)
         else { return .older }
+        if core.configuration.rules.keptDeletesRemoveStaleItems, item.metaFlags.contains(.stale) { return .older }
         let (written, margin) = (item.version >> 16, clockUncertaintyMilliseconds)
         let (age, byStamp) = (UInt64(delete.abandonedAgeMilliseconds), delete.receivedAtUnixMilliseconds)
         let byAge = now.unixMilliseconds - min(now.unixMilliseconds, age)
@@ -36,6 +40,18 @@ enum ItemAge {
         // After the cluster time was set back, versions are ahead of it and date nothing.
         let isDated = written <= now.unixMilliseconds + margin
         return isDated && written - min(written, margin) > max(byStamp, byAge) ? .newer : .doubtful
+    }
+
+    /// Whether a kept delete needs its item from the disk, because only the record says if that is stale.
+    static func needsRecord(
+        for delete: RequestFrame,
+        hash: UInt64,
+        _ core: borrowing ShardCore,
+        _ context: Context
+    )
+        -> Bool
+    {
+        relative(to: delete, hash: hash, delay: delete.delay(context), core, context.now) != .older
     }
 
     /// Whether a kept delete has to leave its key's item alone. It counts the doubtful cases.

@@ -22,12 +22,12 @@ enum LateWrite {
         _ core: borrowing ShardCore,
         _ context: Context
     ) -> LateWrite? {
-        // The key has changed since the client of a forwarded write may have given up on it. The removal that replaces an
-        // abandoned write may come at any time.
+        // The key has changed since the client of a forwarded write may have given up on it. Peer protocol 15 sends a
+        // `discard` without `sentAt`, and with the deadline of the write that it replaces, which no repetition renews.
         let (local, deadline) = (core.local(ofKey: hash), frame.abandonableAt & ~RequestFrame.asksTimeBit)
         let moment = deadline &- min(deadline, context.pausedMilliseconds)
         if deadline != 0, recentWrites.hasChanged(hash, key: frame.key, local, since: moment, ignoring: frame.writer),
-            frame.verb != .discard,
+            frame.verb != .discard || frame.sentAt != 0,
             core.states.level(local) != .none, core.configuration.rules.refusesOvertakenWrites
         {
             return .overtaken

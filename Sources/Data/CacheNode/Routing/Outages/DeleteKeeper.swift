@@ -68,10 +68,12 @@ struct DeleteKeeper {
 
     /// Keeps the delete that a request leaves, if any. Call it before the client gets its error.
     mutating func keep<Tag>(_ request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Now) {
-        guard isSupported != false, var frame = delete(for: request.pointee.decodedFrame) else { return }
+        let failed = request.pointee.decodedFrame
+        guard isSupported != false, var frame = delete(for: failed) else { return }
+        let cause: KeptDelete.Cause = failed.verb != .delete && rules.deletesDisplaceFailedSets ? .set : .delete
         let age = now.instant.milliseconds(since: request.pointee.since)
         frame.markKept(receivedAtUnixMilliseconds: now.unixMilliseconds - min(age, now.unixMilliseconds))
-        list.add(KeptDelete(frame, receivedAt: request.pointee.since), now: now.instant)
+        list.add(KeptDelete(frame, receivedAt: request.pointee.since, cause: cause), now: now.instant)
         mayHoldBack = true
         nextDeadline = min(nextDeadline, now.instant.advanced(byMilliseconds: Self.checkMilliseconds))
     }

@@ -8,6 +8,13 @@ import PeerProtocol
 
 /// A delete that has failed.
 package struct KeptDelete: Hashable, Sendable {
+    /// Which request has failed, in the order of importance.
+    enum Cause: UInt8, CaseIterable {
+        case delete
+        /// Most are refills, whose items are not stale. An update that follows a read looks the same.
+        case set
+    }
+
     /// The list's own memory for an entry.
     private static let overheadBytes = 200
 
@@ -15,9 +22,10 @@ package struct KeptDelete: Hashable, Sendable {
     let receivedAt: Instant
     /// A whole request frame, with the tenant in its key and with its conditions.
     private let frame: [UInt8]
+    fileprivate(set) var cause: Cause
 
-    init(_ frame: RequestFrame, receivedAt: Instant) {
-        (self.frame, self.receivedAt) = (frame.encoded, receivedAt)
+    init(_ frame: RequestFrame, receivedAt: Instant, cause: Cause) {
+        (self.frame, self.receivedAt, self.cause) = (frame.encoded, receivedAt, cause)
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
@@ -27,12 +35,14 @@ package struct KeptDelete: Hashable, Sendable {
             throw MalformedBytes()
         }
         frame = Array(bytes)
+        cause = reader.remaining > 0 ? Cause(rawValue: try reader.integer()) ?? .delete : .delete
     }
 
     /// Other releases read this, so fields may only be appended.
     package func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(receivedAt.nanoseconds)
         buffer.appendBlock { $0.append(frame) }
+        if cause != .delete { buffer.append(cause.rawValue) }
     }
 
     func withFrame<Result>(_ body: (RequestFrame) -> Result) -> Result {
@@ -92,18 +102,21 @@ package final class KeptDeletes: @unchecked Sendable {
         var deletes: [KeptDelete] = []
         /// Whether a worker is carrying out the first.
         var isClaimed = false
-        var isQueued = false
+        /// The queue that has its hash, if any.
+        var queue: KeptDelete.Cause?
+
+        var cause: KeptDelete.Cause { deletes.contains { $0.cause == .delete } ? .delete : .set }
     }
 
     /// After a dropped delete, `status` advises a flush for this long or until one is done.
     package static let adviceMilliseconds: UInt64 = 3_600_000
-    /// How many hashes one `claim` looks at.
+    /// How many hashes of each queue one `claim` looks at.
     private static let visitsMax = 1024
 
     private let lock: (any KeptDeletesLock)?
     private var entries: [UInt64: Entry] = [:]
-    /// Has the hash of every entry that is not claimed.
-    private var queue: Deque<UInt64> = []
+    /// By cause. Every entry that is not claimed has its hash in the queue of its cause. Other hashes are skipped.
+    private var queues = KeptDelete.Cause.allCases.map { _ in Deque<UInt64>() }
     private var sums = Statistics()
 
     package init(bytesMax: Int, inherited: Contents = Contents(), lock: (any KeptDeletesLock)?) {
@@ -133,20 +146,23 @@ package final class KeptDeletes: @unchecked Sendable {
 
     func contains(_ hash: UInt64) -> Bool { locked { entries[hash] != nil } }
 
-    /// Keeps a delete, or counts it as dropped if the list is full.
+    /// Keeps a delete. If the list is full, this one or a less important one is dropped and counted.
     func add(_ delete: KeptDelete, now: Instant) {
         let hash = delete.withFrame { KeyHash.hash($0.key) }
         locked {
-            var entry = entries.removeValue(forKey: hash) ?? Entry()
+            var (entry, delete) = (entries.removeValue(forKey: hash) ?? Entry(), delete)
             defer { store(entry, hash) }
-            let bytesBefore = sums.bytes
+            let bytesMax = max(sums.bytesMax, sums.bytes)
             while entry.deletes.count > (entry.isClaimed ? 1 : 0), let last = entry.deletes.last, delete.covers(last) {
+                if last.cause == .delete { delete.cause = .delete }
                 account(entry.deletes.removeLast(), -1)
             }
-            guard sums.bytes + delete.bytes <= max(sums.bytesMax, bytesBefore) else {
-                (sums.dropped, sums.droppedAt) = (sums.dropped + 1, now)
-                return
+            if delete.cause == .delete, sums.bytes + delete.bytes > bytesMax {
+                dropFailedSets(downTo: bytesMax - delete.bytes, now: now)
+                // Its hash may have left the queue.
+                if entry.queue == .set { entry.queue = nil }
             }
+            guard sums.bytes + delete.bytes <= bytesMax else { return noteDrop(now: now) }
             entry.deletes.append(delete)
             account(delete, 1)
             sums.kept += 1
@@ -154,9 +170,9 @@ package final class KeptDeletes: @unchecked Sendable {
     }
 
     /// A delete could not be kept, or not be carried out.
-    func countDrop(now: Instant) { locked { (sums.dropped, sums.droppedAt) = (sums.dropped + 1, now) } }
+    func countDrop(now: Instant) { locked { noteDrop(now: now) } }
 
-    /// Takes deletes whose slices are served. They stay in the list, and each needs a `release`.
+    /// Takes deletes whose slices are served, the more important ones first. They stay in the list, and each needs a `release`.
     ///
     /// - Parameter wanted: the hashes that go first.
     func claim(countMax: Int, wanted: [UInt64], isServed: (_ slice: Int) -> Bool) -> [KeptDelete] {
@@ -168,13 +184,16 @@ package final class KeptDeletes: @unchecked Sendable {
                 claimed.append(entry.deletes[0])
             }
             for hash in wanted where claimed.count < countMax && isServed(Slice.index(of: hash)) { claim(hash) }
-            for _ in 0..<min(queue.count, Self.visitsMax) where claimed.count < countMax {
-                let hash = queue.removeFirst()
-                if isServed(Slice.index(of: hash)) {
-                    entries[hash]?.isQueued = false
-                    claim(hash)
-                } else {
-                    queue.append(hash)
+            for cause in KeptDelete.Cause.allCases {
+                for _ in 0..<min(self[cause].count, Self.visitsMax) where claimed.count < countMax {
+                    let hash = self[cause].removeFirst()
+                    guard entries[hash]?.queue == cause else { continue }
+                    if isServed(Slice.index(of: hash)) {
+                        entries[hash]?.queue = nil
+                        claim(hash)
+                    } else {
+                        self[cause].append(hash)
+                    }
                 }
             }
             return claimed
@@ -189,15 +208,36 @@ package final class KeptDeletes: @unchecked Sendable {
             if isDone { account(entry.deletes.removeFirst(), -1) }
             store(entry, hash)
             // Frees the deletes' memory.
-            if entries.isEmpty { (entries, queue) = ([:], []) }
+            if entries.isEmpty { (entries, queues) = ([:], queues.map { _ in [] }) }
         }
+    }
+
+    private subscript(cause: KeptDelete.Cause) -> Deque<UInt64> {
+        _read { yield queues[Int(cause.rawValue)] }
+        _modify { yield &queues[Int(cause.rawValue)] }
     }
 
     private func store(_ entry: Entry, _ hash: UInt64) {
         guard !entry.deletes.isEmpty else { return }
-        if !entry.isQueued { queue.append(hash) }
-        entries[hash] = Entry(deletes: entry.deletes, isClaimed: entry.isClaimed, isQueued: true)
+        if entry.queue != entry.cause { self[entry.cause].append(hash) }
+        entries[hash] = Entry(deletes: entry.deletes, isClaimed: entry.isClaimed, queue: entry.cause)
     }
+
+    /// Drops entries that only failed sets have left, until the list has at most so many bytes.
+    private func dropFailedSets(downTo bytes: Int, now: Instant) {
+        while sums.bytes > bytes, let hash = self[.set].popFirst() {
+            guard let entry = entries[hash], entry.queue == .set else { continue }
+            entries[hash]?.queue = nil
+            if entry.isClaimed { continue }
+            entries[hash] = nil
+            for delete in entry.deletes {
+                account(delete, -1)
+                noteDrop(now: now)
+            }
+        }
+    }
+
+    private func noteDrop(now: Instant) { (sums.dropped, sums.droppedAt) = (sums.dropped + 1, now) }
 
     private func account(_ delete: KeptDelete, _ sign: Int) {
         (sums.count, sums.bytes) = (sums.count + sign, sums.bytes + sign * delete.bytes)
