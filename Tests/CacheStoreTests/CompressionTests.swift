@@ -1,4 +1,5 @@
 import ClusterCore
+import Glibc
 import Testing
 
 @testable import CacheStore
@@ -113,7 +114,7 @@ enum Catalogue {
         #expect(store.statistics.compression.dictionaries == 0 && store.statistics.compression.savedBytes == 0)
     }
 
-    @Test func `tenants share no dictionary, and beyond the limit their values stay plain`() {
+    @Test func `tenants share no dictionary, and beyond the limit only values that need none shrink`() {
         let store = store(.whenFull)
         write(0..<10_000, to: store) { noise($0) }
         let limit = UInt32(store.statistics.compression.dictionariesMax)
@@ -122,6 +123,9 @@ enum Catalogue {
         write(0..<100, to: store, tenant: 99)
         #expect(before.dictionaries == limit && store.statistics.compression.items == before.items)
         #expect(store.statistics.compression.withoutDictionary == before.withoutDictionary + 100)
+        write(0..<20, to: store, tenant: 98) { Catalogue.value($0, bytes: 20_000) }
+        #expect(store.statistics.compression.items == before.items + 20)
+        #expect(intact(0..<20, in: store, tenant: 98, bytes: 20_000) == 20)
         for slice in 0..<2 { store.shards[0].flush(slice: slice, tenant: 1, version: store.nextVersion()) }
         #expect(store.statistics.compression.dictionaries == limit - 1)
         write(100..<200, to: store, tenant: 99)
@@ -146,5 +150,133 @@ enum Catalogue {
         let estimates = CompressionEstimate.storedBytes(of: (0..<300).map { Catalogue.value($0) } + [noise(1), []])
         #expect(abs(estimates.prefix(300).reduce(0, +) / 300 - achieved) * 10 < achieved)
         #expect(estimates.suffix(2) == [704, 0])
+    }
+
+    @Test func `without a dictionary the estimate expects a gain only from large values`() {
+        let values = [700, 700, 20_000].enumerated().map { Catalogue.value($0, bytes: $1) }
+        let estimates = CompressionEstimate.storedBytes(of: values, dictionaryShare: 0)
+        #expect(estimates.prefix(2) == [700, 700] && estimates[2] < 12_000)
+    }
+
+    // MARK: Values that stay plain
+
+    private func stored(_ number: Int, in store: TestStore) -> ItemView? {
+        key(number, 0).withUnsafeBytes { store.shards[0].peek(hash: Self.hash($0), key: $0, now: store.now) }
+    }
+
+    @discardableResult
+    private func read(_ number: Int, in store: TestStore, times: Int = 1) -> Bool {
+        key(number, 0).withUnsafeBytes { key in
+            (0..<times).allSatisfy { _ in store.shards[0].find(hash: Self.hash(key), key: key, now: store.now) != nil }
+        }
+    }
+
+    /// A full store whose values of that size, numbered from 1, are compressed.
+    private func fullStore(bytes: Int) -> (TestStore, next: Int) {
+        let (store, next) = (store(.whenFull), 10_000_000 / bytes)
+        write(1..<next, to: store) { Catalogue.value($0, bytes: bytes) }
+        return (store, next)
+    }
+
+    @Test(arguments: [CacheStore.Operation.Kind.append, .prepend], [2000, 30_000])
+    func `an append compresses nothing, on the primary or on a replica`(kind: CacheStore.Operation.Kind, bytes: Int) {
+        let (primary, replica) = (store(.always), store(.always))
+        var list = Catalogue.value(0, bytes: bytes)
+        for store in [primary, replica] { write(0..<1, to: store) { _ in list } }
+        let attempts = primary.statistics.compression.compressed
+        for number in 1...2 {
+            let (key, entry) = (key(0, 0), Catalogue.value(number, bytes: 50))
+            list = kind == .append ? list + entry : entry + list
+            key.withUnsafeBytes { key in
+                entry.withUnsafeBytes { entry in
+                    let operation = Operation(kind, hash: Self.hash(key), key: key, value: entry)
+                    _ = primary.shards[0].apply(operation, version: primary.nextVersion(), now: primary.now)
+                }
+            }
+            write(0..<1, to: replica) { _ in list }
+            for store in [primary, replica] {
+                #expect(stored(0, in: store)?.value.array == list && store.faults() == [])
+                #expect(store.statistics.compression.compressed == attempts && store.statistics.compression.items == 0)
+            }
+        }
+        write(0..<1, to: replica) { _ in Catalogue.value(7, bytes: bytes + 200) }
+        #expect(replica.statistics.compression.items == 1, "a longer value is no append")
+    }
+
+    @Test(arguments: [HotValues.valueBytesMin, 100_000])
+    func `a large value is plain while it is hot, and nothing else about it changes`(bytes: Int) throws {
+        let (store, next) = fullStore(bytes: bytes)
+        let number = next - 1
+        read(number, in: store, times: 3)
+        store.tick()
+        #expect(stored(number, in: store)?.value.isCompressed == true)
+        read(number, in: store, times: 20)
+        let (before, totalItems) = (Entry(try #require(stored(number, in: store))), store.statistics.totalItems)
+        store.time += 5000
+        store.tick()
+        let item = try #require(stored(number, in: store))
+        #expect(!item.value.isCompressed && Entry(item) == before && store.statistics.totalItems == totalItems)
+        #expect(item.isFetched && item.idleSeconds(now: store.now) == 5 && store.statistics.evictions == 0)
+        // The cleaner moves it, and leaves it plain.
+        for other in next..<(3 * next) {
+            write(other..<(other + 1), to: store) { Catalogue.value($0, bytes: bytes) }
+            #expect(read(number, in: store) && stored(number, in: store)?.value.isCompressed == false)
+        }
+        for _ in 0..<3 {
+            store.time += 60_000
+            store.tick()
+        }
+        write((3 * next)..<(3 * next + 10), to: store) { Catalogue.value($0, bytes: bytes) }
+        #expect(stored(number, in: store)?.value.isCompressed == true && store.faults() == [])
+        #expect(store.statistics.compression.expansions == 1)
+    }
+
+    @Test func `a hot value in one record is expanded too, also after a restart without compression`() throws {
+        let configuration = StoreConfiguration(memoryBytes: 64 << 20)
+        let first = TestStore(configuration, shards: 1, hash: Self.hash)
+        first.shards[0].compression = .always
+        write(0..<2, to: first) { Catalogue.value($0, bytes: 10_000) }
+        let store = try first.restarted(configuration, shards: 1)
+        read(0, in: store, times: 20)
+        store.tick()
+        #expect(stored(0, in: store)?.value.whole != nil && stored(1, in: store)?.value.isCompressed == true)
+        #expect(intact(0..<2, in: store, bytes: 10_000) == 2 && store.faults() == [])
+    }
+
+    @Test func `even reads of more than would fit plain expand few values`() {
+        let (store, next) = fullStore(bytes: 30_000)
+        for _ in 0..<20 {
+            #expect((1..<next).allSatisfy { read($0, in: store) })
+            store.tick()
+        }
+        #expect(store.statistics.compression.expansions * 10 < next && store.statistics.evictions == 0)
+    }
+
+    @Test func `a large value that is rewritten often stays plain`() {
+        let (store, _) = fullStore(bytes: 30_000)
+        for round in 0..<5 { write(0..<1, to: store) { _ in Catalogue.value(round, bytes: 30_000) } }
+        #expect(stored(0, in: store)?.value.isCompressed == false && store.faults() == [])
+    }
+
+    @Test func `under skewed reads most large values are compressed, and most hits find a plain one`() {
+        let (store, bytes, keys) = (store(.whenFull), 30_000, 4000.0)
+        var random = Xoshiro256(seed: 1)
+        var (plainHits, hits, before) = (0, 0, store.statistics)
+        for step in 0..<20_000 {
+            if step == 10_000 { (plainHits, hits, before) = (0, 0, store.statistics) }
+            if step % 50 == 0 { store.tick() }
+            // About Zipf 1.0.
+            let number = Int(pow(keys, Double.random(in: 0..<1, using: &random)))
+            guard read(number, in: store) else {
+                write(number..<(number + 1), to: store) { Catalogue.value($0, bytes: bytes) }
+                continue
+            }
+            hits += 1
+            if stored(number, in: store)?.value.isCompressed == false { plainHits += 1 }
+        }
+        let (after, chunks) = (store.statistics, store.pool.layout.chunkCount(valueBytes: bytes))
+        let compressed = Int(after.compression.compressed - before.compression.compressed) / chunks
+        #expect(plainHits * 10 > hits * 6 && after.compression.items * 2 > after.items && store.faults() == [])
+        #expect(compressed * 2 < 10_000 - hits, "most refills leave unread, and are never compressed")
     }
 }

@@ -538,7 +538,7 @@ struct Cleaner: ~Copyable {
         if items.segments.freeCount == 0 { _ = account.borrow(1, .urgent, for: &items) }
         var bytes = work.bytes
         if purpose == .compress || compresses(items) {
-            items.compressRecord(at: work.location, of: head, hash: work.hash)
+            items.compressRecord(at: work.location, of: head, hash: work.hash, for: place.pool)
             bytes = items.segments.record(work.location).byteCount
         }
         return items.move(work.location, bytes: bytes, to: place, now: now)

@@ -91,6 +91,12 @@ struct Record {
     @inline(__always)
     var isPlain: Bool { word & (Self.chunkedBit | Self.compressedBit) == 0 }
 
+    /// False if the value is shorter than `HotValues.valueBytesMin` and plain. Not for stubs.
+    @inline(__always)
+    var mayBeLarge: Bool {
+        word & (Self.chunkedBit | Self.compressedBit | Self.lengthMask & ~UInt32(HotValues.valueBytesMin - 1)) != 0
+    }
+
     /// Of a stub, only `kind`, `byteCount`, `version` and `expiry` apply. It counts as neither chunked, compressed nor fetched.
     @inline(__always)
     var isStub: Bool { word & Stub.bit != 0 }
@@ -324,6 +330,17 @@ struct RecordDraft {
             Record.headerBytes &+ Record.flagBytes(flags) &+ (hasUnique ? 8 : 0) &+ key.count &+ first.count
                 &+ second.count
         )
+    }
+
+    var bodyBytes: Int { first.count &+ second.count }
+
+    /// Copies a part of the body.
+    func copy(_ part: Range<Int>, to target: UnsafeMutableRawPointer) {
+        let fromFirst = max(0, min(part.count, first.count - part.lowerBound))
+        if fromFirst > 0, let base = first.baseAddress { memcpy(target, base + part.lowerBound, fromFirst) }
+        if part.count > fromFirst, let base = second.baseAddress {
+            memcpy(target + fromFirst, base + max(0, part.lowerBound - first.count), part.count - fromFirst)
+        }
     }
 }
 

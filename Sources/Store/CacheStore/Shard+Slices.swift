@@ -107,6 +107,7 @@ extension Shard {
         sweep(now: now, budget: budget)
         sweepStubs(limit: budget, now: now)
         cleaner.advance(limit: budget, &items, now: now)
+        ValueExpansion.step(&self, now: now)
         // Empty open segments would otherwise stay allocated indefinitely.
         if items.itemCount == 0 || items.segments.freeCount == 0 { items.open.closeEmpty(&items.segments) }
         items.index.advanceShrinking(pages: max(1, budget / 64), segments: &items.segments)

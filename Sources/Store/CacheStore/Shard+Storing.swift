@@ -59,7 +59,9 @@ extension Shard {
             items.unlink(stub, content.hash)
             old = nil
         }
-        let compresses = content.wasCompressed || cleaner.compresses(items)
+        let compresses =
+            content.wasCompressed
+            || (cleaner.compresses(items) && !items.noteOverwrite(old, with: draft, hash: content.hash))
         guard bytes <= items.layout.recordBytesMax else {
             return writeChunks(content, compresses: compresses, over: old, now: now)
         }
@@ -109,7 +111,8 @@ extension Shard {
         let slot = items.locate(hash, draft.key)
         if slot == nil, items.index.isFull(hash) { return false }
         // The value is compressed only now, because making room compresses too.
-        if compresses, let block = compress(0..<(draft.first.count + draft.second.count), of: draft, growth: growth) {
+        if compresses, let block = items.compress(0..<draft.bodyBytes, of: draft, hash: hash, at: place, growth: growth)
+        {
             (draft.first, draft.second) = (block.bytes, UnsafeRawBufferPointer(start: nil, count: 0))
             (draft.isCompressed, bytes) = (true, draft.byteCount)
         }
@@ -126,19 +129,6 @@ extension Shard {
         slot.pointee = Slot.moved(before, kind: place.pool, frequency: Slot.frequency(before), location: location)
         items.release(Slot.location(before), withChunks: true)
         return true
-    }
-
-    /// Compresses a part of a value, which may grow by so many bytes; see `Compressor.compress`.
-    @inline(never)
-    private mutating func compress(_ part: Range<Int>, of draft: RecordDraft, growth: Int = 0) -> CompressedBlock? {
-        let isSplit = part.upperBound > draft.first.count
-        return withUnsafeTemporaryAllocation(byteCount: isSplit ? part.count : 0, alignment: 1) { joined in
-            if isSplit, let start = joined.baseAddress {
-                Self.copy(draft, from: part.lowerBound, count: part.count, to: start)
-            }
-            let plain = isSplit ? UnsafeRawBufferPointer(joined) : UnsafeRawBufferPointer(rebasing: draft.first[part])
-            return items.compress(plain, key: draft.key, version: draft.version, bytesMax: part.count + growth)
-        }
     }
 
     // MARK: Large values
@@ -177,9 +167,9 @@ extension Shard {
             var (bytes, draft) = (0, content.draft)
             for chunk in 0..<chunkCount {
                 let start = chunk * items.layout.chunkBytes
-                let count = min(items.layout.chunkBytes, content.valueBytes - start)
-                let block = compresses ? compress(start..<(start + count), of: draft) : nil
-                let partBytes = block?.bytes.count ?? count
+                let part = start..<min(start + items.layout.chunkBytes, content.valueBytes)
+                let block = compresses ? items.compress(part, of: draft, hash: content.hash, at: place) : nil
+                let partBytes = block?.bytes.count ?? part.count
                 let chunkBytes = Record.round(ChunkRecord.headerBytes + partBytes)
                 guard let location = items.append(chunkBytes, at: place, now: now)
                 else { preconditionFailure("no room for chunk \(chunk) of \(chunkCount), though it was made") }
@@ -190,7 +180,7 @@ extension Shard {
                     items.compressor.count(Record(record.raw), sign: 1)
                     draft.isCompressed = true
                 } else {
-                    Self.copy(draft, from: start, count: count, to: record.raw + ChunkRecord.headerBytes)
+                    draft.copy(part, to: record.raw + ChunkRecord.headerBytes)
                 }
                 table.storeBytes(
                     of: location,
@@ -216,15 +206,6 @@ extension Shard {
             items.counters.totalItems &+= 1
             items.link(content.hash, content.key, place.pool, location, head + bytes, frequency: frequency)
             return true
-        }
-    }
-
-    /// Copies a part of a value that is in two parts.
-    private static func copy(_ content: RecordDraft, from start: Int, count: Int, to target: UnsafeMutableRawPointer) {
-        let first = max(0, min(count, content.first.count - start))
-        if first > 0, let base = content.first.baseAddress { memcpy(target, base + start, first) }
-        if count > first, let base = content.second.baseAddress {
-            memcpy(target + first, base + max(0, start - content.first.count), count - first)
         }
     }
 

@@ -194,6 +194,7 @@ public struct Shard: ~Copyable {
     mutating func noteRead(_ slot: SlotPointer, _ record: Record, _ hash: UInt64, _ now: Now) {
         raiseFrequency(slot, hash)
         record.noteAccess(now.unixSeconds)
+        if record.mayBeLarge { items.noteLargeRead(record, hash) }
     }
 
     @inline(__always)

@@ -67,6 +67,8 @@ package struct ContentScan: Sendable {
     /// By tenant.
     private var values: [UInt32: [Value]] = [:]
     private var copiedBytes = 0
+    /// How many tenants can have a dictionary.
+    private let dictionariesMax: Int
     /// One value is drawn per so many bytes of the store.
     private let strideBytes: Double
     private var strides = 0.5
@@ -77,6 +79,7 @@ package struct ContentScan: Sendable {
         let all = shards.storeStatistics()
         let memoryBytes = bytes * Double(all.bytes) / Double(max(1, all.bytes + all.diskBytes))
         (self.rule, servedSlices, strideBytes) = (rule, sizes.count, max(1, memoryBytes / Self.valuesWanted))
+        dictionariesMax = shards.withShard(0) { $0.store.statistics.compression.dictionariesMax }
         sizes.removeAll { $0.items == 0 }
         let cost = sizes.reduce(0) { $0 + min($1.items, Self.sliceItemsMax) }
         let wanted = Double(sizes.count * Self.itemsMax) / Double(max(1, cost))
@@ -136,8 +139,10 @@ package struct ContentScan: Sendable {
     /// What the items in memory would take with no value compressed and with all, as multiples of what they take now.
     package func estimateCompression() -> (plain: Double, compressed: Double) {
         var (present, plain, compressed) = (0.0, 0.0, 0.0)
+        let share = Double(dictionariesMax) / Double(max(1, tenants.count + (values[0] == nil ? 0 : 1)))
         for (_, values) in values.sorted(by: { $0.key < $1.key }) {
-            for (value, stored) in zip(values, CompressionEstimate.storedBytes(of: values.map(\.start))) {
+            let estimates = CompressionEstimate.storedBytes(of: values.map(\.start), dictionaryShare: share)
+            for (value, stored) in zip(values, estimates) {
                 present += value.weight
                 plain += value.overheadWeight + value.plainWeight
                 compressed +=

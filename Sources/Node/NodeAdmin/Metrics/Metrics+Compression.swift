@@ -15,6 +15,11 @@ extension Metrics.Page {
             ("skipped", compression.skipped), ("no_dictionary", compression.withoutDictionary),
         ]
         for (result, count) in results { sample(name, [("result", result)], count) }
+        counter(
+            "henge_compression_expansions_total",
+            "Large compressed values that were stored plain again, because they are read often.",
+            compression.expansions
+        )
         gauge(
             "henge_compression_dictionaries",
             "Compression dictionaries of all shards, including retired ones that items still use.",

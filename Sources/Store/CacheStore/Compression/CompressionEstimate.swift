@@ -5,7 +5,19 @@ public enum CompressionEstimate {
     private static let partBytes = 32 << 10
 
     /// The bytes that each value would take. They should be of one tenant, and a few hundred.
-    public static func storedBytes(of values: [[UInt8]]) -> [Int] {
+    ///
+    /// - Parameter dictionaryShare: the probability that the tenant has a dictionary, which is below 1 at their limit.
+    public static func storedBytes(of values: [[UInt8]], dictionaryShare: Double = 1) -> [Int] {
+        let with = storedBytesWithDictionary(of: values)
+        guard dictionaryShare < 1 else { return with }
+        var compressor = Compressor(shardBytes: shardBytes, plainBytesMax: partBytes)
+        return zip(values, with).map { value, bytes in
+            let without = storedBytes(of: value, isSampled: false, &compressor)
+            return without - Int(dictionaryShare * Double(without - bytes))
+        }
+    }
+
+    private static func storedBytesWithDictionary(of values: [[UInt8]]) -> [Int] {
         var result = values.map(\.count)
         // Each half is measured with a dictionary of the other, since a value that is in the dictionary nearly vanishes.
         for half in 0..<2 {

@@ -12,4 +12,6 @@ public struct CompressionStatistics: BitwiseCopyable, Hashable, Sendable {
     public var notSmaller: UInt64 = 0
     public var skipped: UInt64 = 0
     public var withoutDictionary: UInt64 = 0
+    /// Compressed values that were stored plain again, because they had become hot.
+    public var expansions: UInt64 = 0
 }

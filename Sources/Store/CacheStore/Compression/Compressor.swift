@@ -30,6 +30,7 @@ struct Compressor: ~Copyable {
     private static let flushVersions: UInt64 = 250 << 16
 
     var mode = CompressionMode.off
+    var hot: HotValues
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
     private(set) var statistics = CompressionStatistics()
@@ -37,6 +38,8 @@ struct Compressor: ~Copyable {
     private var dictionaries = [ValueDictionary?](repeating: nil, count: Self.ids.upperBound + 1)
     /// The id of each tenant's dictionary that is not retired.
     private var current: [UInt32: Int] = [:]
+    /// For the values of all tenants without a dictionary.
+    private var backoff = CompressionBackoff()
     private let dictionaryBytes: Int
     private let plainBytesMax: Int
     /// LZ4's state, and then the last block. Allocated at its first use.
@@ -47,11 +50,13 @@ struct Compressor: ~Copyable {
 
     init(shardBytes: Int, plainBytesMax: Int, image: CompressionImage? = nil) {
         self.plainBytesMax = plainBytesMax
+        hot = HotValues(shardBytes: shardBytes)
         dictionaryBytes = min(max(Self.dictionaryBytesMin, shardBytes / Self.dictionaryShare), ValueDictionary.bytesMax)
         let affordable = shardBytes / Self.memoryShare / (dictionaryBytes + ValueDictionary.overheadBytes)
         statistics.dictionariesMax = min(max(Self.dictionariesMin, affordable), Self.ids.count)
         table.initialize(repeating: UnsafeRawBufferPointer(start: nil, count: 0), count: dictionaries.count)
         guard let image else { return }
+        hot.start()
         (statistics.items, statistics.savedBytes) = (image.itemCount, image.savedBytes)
         for id in Self.ids { if let entry = image.dictionaries[id] { add(entry, id: id) } }
     }
@@ -91,9 +96,8 @@ struct Compressor: ~Copyable {
         let maySample = version > (flushed == 0 ? 0 : flushed &+ Self.flushVersions)
         let id = dictionaryID(of: tenant, mayAdd: maySample)
         let dictionary = dictionaries[id]
-        if !isForced {
-            guard let dictionary else { return leavePlain(\.withoutDictionary) }
-            if dictionary.skips(plainBytes: plain.count) { return leavePlain(\.skipped) }
+        if !isForced, dictionary?.skips(plainBytes: plain.count) ?? backoff.skips(plainBytes: plain.count) {
+            return leavePlain(dictionary == nil ? \.withoutDictionary : \.skipped)
         }
         let streamBytes = ValueDictionary.streamBytes
         let stream = scratch ?? .allocate(byteCount: streamBytes + plainBytesMax, alignment: 64)
@@ -103,8 +107,9 @@ struct Compressor: ~Copyable {
         let target = UnsafeMutableRawBufferPointer(start: stream + streamBytes, count: room)
         let block = CompressedBlock(compressing: plain, dictionaryID: id, stream: stream, into: target)
         dictionary?.noteAttempt(plainBytes: plain.count, savedBytes: plain.count - (block?.bytes.count ?? plain.count))
+        if dictionary == nil { backoff.noteAttempt(plainBytes: plain.count, hasShrunk: block != nil) }
         if maySample { dictionary?.offer(plain, version: version) }
-        guard let block else { return leavePlain(\.notSmaller) }
+        guard let block else { return leavePlain(dictionary == nil ? \.withoutDictionary : \.notSmaller) }
         statistics.compressed += 1
         return block
     }
@@ -143,6 +148,8 @@ struct Compressor: ~Copyable {
         dictionary.references += sign
         freeIfUnused(block.dictionaryID)
     }
+
+    mutating func countExpansion() { statistics.expansions += 1 }
 
     // MARK: Dictionaries
 

@@ -16,8 +16,6 @@ final class ValueDictionary {
     private static let sampleShare = 16
     /// The first half takes every value, and the second one in this many.
     private static let sampleInterval = 8
-    /// After this many failures in a row, only one in this many values of about that size is tried.
-    private static let failuresMax = 32
     /// The savings are judged after so many values, tried or not. They are poor below this percentage, or 3/4 of the best.
     private static let windowAttempts = 4096
     private static let poorPercent = 25
@@ -36,8 +34,7 @@ final class ValueDictionary {
     /// LZ4's state with the samples loaded. Copying it is much faster than loading them.
     private let stream = UnsafeMutableRawPointer.allocate(byteCount: streamBytes, alignment: 64)
     private var offers = 0
-    /// Consecutive failures to compress, indexed by the bit length of the value's size.
-    private var failures = [Int](repeating: 0, count: Int.bitWidth + 1)
+    private var backoff = CompressionBackoff()
     private var window = (attempts: 0, plainBytes: 0, savedBytes: 0)
     private var bestPercent = 0
 
@@ -87,16 +84,13 @@ final class ValueDictionary {
 
     /// Whether a value is left alone, because those of its size have not shrunk.
     func skips(plainBytes: Int) -> Bool {
-        let size = plainBytes.leadingZeroBitCount
-        guard failures[size] > Self.failuresMax, !failures[size].isMultiple(of: Self.failuresMax) else { return false }
-        failures[size] += 1
+        guard backoff.skips(plainBytes: plainBytes) else { return false }
         window.attempts += 1
         return true
     }
 
     func noteAttempt(plainBytes: Int, savedBytes: Int) {
-        let size = plainBytes.leadingZeroBitCount
-        failures[size] = savedBytes > 0 ? 0 : failures[size] + 1
+        backoff.noteAttempt(plainBytes: plainBytes, hasShrunk: savedBytes > 0)
         window = (window.attempts + 1, window.plainBytes + plainBytes, window.savedBytes + savedBytes)
         guard window.attempts >= Self.windowAttempts else { return }
         let percent = 100 * window.savedBytes / window.plainBytes
