@@ -97,6 +97,22 @@ class FullCacheTest(HotRestarts):
         # False matches of ghosts put a few items into the main pool, where unread writes do not displace them.
         reload("off", lambda count: count < plain / 100)
 
+    def test_by_default_a_full_cache_compresses_once_it_has_a_replica(self) -> None:
+        cluster = self.cluster(2, start=False, memory=str(MEMORY_BYTES))
+        cluster.node("n1").seeds = ""
+        cluster.start("n1")
+        cluster.wait_ready(["n1"])
+        items = Items(cluster)
+        items.write(1)
+        self.assertGreater(cluster.metrics("n1")["memcached_items_evicted_total"], 0, "the cache is not full")
+        self.assertEqual(cluster.metrics("n1")[COMPRESSED], 0)
+        cluster.start("n2")
+        cluster.wait_ready()
+        cluster.wait_settled()
+        items.write(0.3)
+        self.assertGreater(min(cluster.metrics(name)[COMPRESSED] for name in cluster.clients()), 1000)
+        self.assertGreater(len(items.held()), 0.3 * MEMORY_BYTES * len(SIZES) / sum(SIZES))
+
     def kept_shares(self, method: str) -> dict[str, float]:
         cluster = self.cluster(4, start=False, memory=str(2 * MEMORY_BYTES), arguments=("--compression", method))
         cluster.start_first(3, 120)
@@ -141,6 +157,21 @@ class RollbackTest(MixedTest):
             self.assertGreater(cluster.metrics("n1")[COMPRESSED], len(before) / 2)
             restart("n1", program)
             self.assertEqual(items.held().keys() ^ before.keys(), set())
+
+    @support.long
+    def test_the_default_compresses_only_after_the_finalization_and_does_not_warn(self) -> None:
+        cluster = self.cluster(2, start=False, memory=str(MEMORY_BYTES))
+        items, names = Items(cluster), ("n1", "n2")
+        for name in names:
+            cluster.install(name, self.old)
+        self.start(*names)
+        for name in names:
+            self.hot_restart(name, self.new)
+        items.write(1.2)
+        self.assertEqual([cluster.metrics(name)[COMPRESSED] for name in names], [0, 0])
+        self.assertNotIn("compression", cluster.run("status", via="n1").stdout)
+        self.henge("upgrade", "finalize", program=self.new)
+        self.until("items are compressed", lambda: items.write(0.1) or cluster.metrics("n1")[COMPRESSED] > 0)
 
 
 class UpgradeTest(MixedTest):

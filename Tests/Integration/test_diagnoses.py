@@ -80,7 +80,7 @@ class StarvationTest(ClusterTest):
 class RereplicationTest(ClusterTest):
     @support.long
     def test_status_and_the_events_say_what_rereplication_into_full_nodes_costs(self) -> None:
-        cluster = self.cluster(memory="32M", arguments=("--fill-delay", "10s"))
+        cluster = self.cluster(memory="32M", arguments=("--fill-delay", "10s", "--compression", "off"))
         with socket.create_connection(cluster.node("n1").client) as client, client.makefile("rb") as replies:
             for number in range(8_000):
                 client.sendall(b"set k%d 0 0 8000\r\n%s\r\n" % (number, b"v" * 8000))

@@ -67,7 +67,8 @@ class MetricsTest(Users):
         self.add_teams()
         key = nodes.generate_key(support.henge, self.directory / "key")
         arguments = ("--users-file", str(self.file), "--cluster-key-file", str(key))
-        cluster = self.cluster(start=False, memory="8M", arguments=arguments)
+        # Compressed, the values would not fill the memory.
+        cluster = self.cluster(start=False, memory="8M", arguments=(*arguments, "--compression", "off"))
         node = cluster.start("n1")
         alone = prometheus.wait("the first metrics", lambda: samples(node))
         cluster.start("n2")

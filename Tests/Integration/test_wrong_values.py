@@ -14,6 +14,9 @@ from harness import nodes
 from harness.nodes import Cluster
 from test_users import Talk
 
+# Compressed, the values of these tests would not fill the memory.
+PLAIN = ("--compression", "off")
+
 
 @support.long
 class WrongValueTest(support.ClusterTest):
@@ -33,7 +36,7 @@ class WrongValueTest(support.ClusterTest):
         return grouped
 
     def test_an_evicted_item_that_refused_a_replace_does_not_return_with_its_replica(self) -> None:
-        cluster = self.cluster(memory="16M", workers=1)
+        cluster = self.cluster(memory="16M", workers=1, arguments=PLAIN)
         talk, store = self.talk(cluster, "n1"), "ms {} 1000\r\n" + "x" * 1000
         old = [f"old:{number}" for number in range(30_000)]
         self.replies(talk, store, old)
@@ -49,7 +52,7 @@ class WrongValueTest(support.ClusterTest):
         self.assertEqual(self.replies(talk, "mg {}", refused)["HD"], [])
 
     def test_evicted_items_do_not_return_with_a_stopped_node_whose_peer_has_restarted(self) -> None:
-        cluster = self.cluster(memory="16M", workers=1, arguments=["--save-on-stop", "--fill-delay", "10m"])
+        cluster = self.cluster(memory="16M", workers=1, arguments=["--save-on-stop", "--fill-delay", "10m", *PLAIN])
         talk = self.talk(cluster, "n1")
         old, new = [f"old:{number}" for number in range(3_000)], [f"new:{number}" for number in range(15_000)]
         self.replies(talk, "ms {} 2000\r\n" + "x" * 2000, old)

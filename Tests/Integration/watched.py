@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import os
 import pathlib
 import threading
 from typing import Callable, ContextManager, Iterator
@@ -109,5 +110,5 @@ def shoppers(node: Node | Gateway) -> ContextManager[None]:
 
 
 def flood(node: Node, value_bytes: int = 50_000) -> ContextManager[None]:
-    """Up to a hundred values a second that nobody reads."""
-    return traffic(node, lambda client, turn: client.set(f"report:{turn}", bytes(value_bytes)))
+    """Up to a hundred values a second that nobody reads, and that do not compress."""
+    return traffic(node, lambda client, turn: client.set(f"report:{turn}", os.urandom(value_bytes)))

@@ -191,7 +191,7 @@ package struct NodeSettings: Hashable, Sendable {
     static let stopDelaySecondsMax = 3600
     /// Whether a stop writes the store to the data directory.
     package var savesOnStop = false
-    package var compression = ValueCompression.off
+    package var compression = ValueCompression.auto
     /// How long after a stop its items may still come back.
     package var savedLifetimeSeconds = 300
     static let savedLifetimeSecondsMax = 30 * 24 * 3600
@@ -312,6 +312,8 @@ package enum CASBits: String, CaseIterable, Hashable, Sendable {
 
 /// How a full store compresses values.
 package enum ValueCompression: String, CaseIterable, Hashable, Sendable {
+    /// `lz4` from cluster version 5 on, if the cluster has replicas.
+    case auto
     case off
     case lz4
 }

@@ -749,8 +749,8 @@ package enum SettingsTable {
             roles: [.node],
             reload: .value,
             help: """
-                off, or lz4 to compress values in memory when the store is full, so that it holds more items; clients \
-                see no difference; needs cluster version 4
+                off; lz4 to compress values in memory when the store is full, so that it holds more items; or auto, which \
+                is lz4 from cluster version 5 on if the cluster has replicas
                 """
         ),
         Setting(

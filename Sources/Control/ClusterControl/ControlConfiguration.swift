@@ -1,4 +1,3 @@
-package import CacheStore
 package import ClusterCore
 package import ClusterLog
 
@@ -14,8 +13,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var savesOnStop = false
     /// Whether a sick node is quarantined. Otherwise there is only a warning.
     package var quarantines = true
-    /// Compression takes effect from cluster version 4 on.
-    package var compression = CompressionMode.off
+    package var compression = CompressionSetting.off
     /// Settings that should be equal on all nodes, as `name=value` with spaces between, for doctor checks to compare; at
     /// most 255 bytes.
     package var commonSettings = ""

@@ -221,9 +221,11 @@ package final class RunningSettings: Sendable {
         live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
         live.control.stopDelayMilliseconds = UInt64(settings.stopDelaySeconds) * 1000
         live.control.savesOnStop = settings.savesOnStop
-        if settings.compression == .lz4 {
+        if settings.compression != .off {
             // Tests use this variable to compress every item.
-            live.control.compression = RuntimeConfiguration.variable("_HENGE_COMPRESS_ALL") == nil ? .whenFull : .always
+            let mode: CompressionMode =
+                RuntimeConfiguration.variable("_HENGE_COMPRESS_ALL") == nil ? .whenFull : .always
+            live.control.compression = CompressionSetting(mode, isAutomatic: settings.compression == .auto)
         }
         live.control.replicas = settings.replicas
         live.control.partition = settings.partition

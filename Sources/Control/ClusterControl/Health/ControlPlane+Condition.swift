@@ -95,13 +95,8 @@ extension ControlPlane {
             condition.settingsWarnings += profiles.upgradeWarnings(for: configuration.clusterSettings)
         }
         condition.strangers = membership.strangers(now: now.instant)
-        if isCompressionAwaitingUpgrade {
-            condition.settingsWarnings.append(
-                """
-                compression is configured but off, because it needs cluster version \(ClusterVersion.fourth): upgrade all \
-                nodes, then run 'henge upgrade finalize'
-                """
-            )
+        if leaseUntil.nanoseconds > 0, let warning = configuration.changeable.compression.warning(at: clusterVersion) {
+            condition.settingsWarnings.append(warning)
         }
         condition.hasReservations = !profiles.settings.reservations.isEmpty
         condition.isBelowDiskTierVersion = isBelowDiskTierVersion

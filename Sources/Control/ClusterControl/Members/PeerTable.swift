@@ -82,6 +82,11 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// The indices of all other nodes' generations, past ones included.
     var others: Range<Int> { (Self.ownIndex + 1)..<peers.count }
 
+    /// Whether another member stores items, or did until it went down.
+    var hasStoringPeer: Bool {
+        others.contains { !peers[$0].isGone && peers[$0].record.map { !$0.isTombstone && !$0.isWitness } == true }
+    }
+
     subscript(index: Int) -> Peer { _read { yield peers[index] } }
     subscript(number: PeerNumber) -> Peer { _read { yield peers[Int(number.value)] } }
 

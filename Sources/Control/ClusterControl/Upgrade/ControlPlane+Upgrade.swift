@@ -25,11 +25,8 @@ extension ControlPlane {
         clusterVersion < configuration.changeable.cacheAside.requiredVersion && leaseUntil.nanoseconds > 0
     }
 
-    /// Off while the node may still return to release 0.4, which cannot read compressed items.
-    var compression: CompressionMode { clusterVersion < .fourth ? .off : configuration.changeable.compression }
-
-    var isCompressionAwaitingUpgrade: Bool {
-        compression != configuration.changeable.compression && leaseUntil.nanoseconds > 0
+    var compression: CompressionMode {
+        configuration.changeable.compression.mode(at: clusterVersion, replicas: replicas, hasPeer: peers.hasStoringPeer)
     }
 
     var itemRules: ItemRules {

@@ -69,7 +69,9 @@ extension World {
         settings.savesOnStop = node.savesOnStop
         if options.load.hasCompression {
             let modes: [CompressionMode] = [.always, .whenFull, .always, .off]
-            settings.compression = modes[Int((KeyHash.mix(time) &+ UInt64(node.index)) % UInt64(modes.count))]
+            let draw = KeyHash.mix(time) &+ UInt64(node.index)
+            let mode = modes[Int(draw % UInt64(modes.count))]
+            settings.compression = CompressionSetting(mode, isAutomatic: KeyHash.mix(draw).isMultiple(of: 2))
         }
         settings.reservations = reservations
         settings.partition = node.partition
