@@ -80,9 +80,38 @@ class MemoryReportTest(Users):
         self.assertGreater(report["plainBytes"] / report["compressedBytes"], 1.3)
 
         shown = cluster.run("memory", via="n2").stdout
-        for words in ("views/products (blog)", "TENANT", "0.5x", "with --compression lz4"):
+        for words in ("views/products (blog)", "TENANT", "0.5x", "when it is full, the cache holds up to"):
             self.assertIn(words, shown)
         self.assertIn(":1:product", cluster.run("top", via="n1").stdout.partition("PREFIX")[2])
+
+    def test_a_namespace_that_dominates_is_split_and_no_id_is_shown(self) -> None:
+        cluster = self.cluster(2, replicas=0)
+        talk, corpus = self.talk(cluster.node("n1").client), value_corpus.serialized()
+        product = b"shop:live:product:%d"
+        kinds = {b"shop:live:exports/%d": 4000, product: 700, b"shop:%d": 100, b"blog:post:%d": 700}
+        for key, size in kinds.items():
+            write(talk, key, corpus, 200, size)
+        talk.set("shop:live:secretid:data", "s" * 50_000)
+
+        def is_complete(report: dict) -> bool:
+            return report["total"]["items"] == 801 and any(row["reads"] for row in report["splitPrefixes"])
+
+        report = report_when(cluster, "a complete report", is_complete, lambda: read(talk, product, 200))
+        self.assertEqual({row["name"]: row["items"] for row in report["prefixes"]}, {"shop": 601, "blog": 200})
+        self.assertEqual(
+            {row["name"]: (row["items"], row["hits"] > 0) for row in report["splitPrefixes"]},
+            {
+                "shop:live:exports": (200, False),
+                "shop:live:product": (200, True),
+                "shop:live": (1, False),
+                "shop": (200, False),
+                "blog": (200, False),
+            },
+        )
+        self.assertNotIn("secretid", json.dumps(report))
+        shown = cluster.run("memory", via="n2").stdout
+        for words in ("shop:live:exports", "with --compression lz4"):
+            self.assertIn(words, shown)
 
     @support.long
     def test_items_on_disk_are_counted_apart_and_random_values_gain_nothing(self) -> None:

@@ -405,7 +405,8 @@ package final class Administration: NodeAdministration {
     }
 
     package func memory(_ reach: Reach) async -> MemoryReport {
-        async let own = profiler.report(with: recorder.traffic())
+        let (traffic, subprefixes) = recorder.trafficWithSubprefixes()
+        async let own = profiler.report(with: traffic, subprefixes: subprefixes)
         guard reach == .cluster else { return await own }
         let names = await node.members().filter { !$0.isOwn && $0.record.isLiving }.map(\.record.name)
         let reports: [String: MemoryReport] = await others.ask("/v1/memory", of: names, isPatient: true)

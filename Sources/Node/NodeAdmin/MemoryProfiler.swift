@@ -35,11 +35,12 @@ final class MemoryProfiler: Sendable {
         }
     }
 
-    /// - Parameter traffic: of this node.
-    func report(with traffic: TrafficReport) async -> MemoryReport {
+    /// Both arguments are the traffic of this node.
+    func report(with traffic: TrafficReport, subprefixes: [TrafficReport.Row]) async -> MemoryReport {
         let content = await currentScan().value
         var requests = MemoryReport()
         requests.prefixes = traffic.prefixes.filter { $0.reads > 0 }.map { MemoryReport.Row($0) }
+        requests.subprefixes = subprefixes.map { MemoryReport.Row($0) }
         requests.tenants = traffic.tenants.map { MemoryReport.Row($0) }
         requests.other = MemoryReport.Row(traffic.other)
         let prediction = prediction
@@ -72,6 +73,7 @@ final class MemoryProfiler: Sendable {
         let (plain, compressed) = scan.estimateCompression()
         (report.plainBytes, report.compressedBytes) = (plain * report.total.bytes, compressed * report.total.bytes)
         (report.slices, report.sampledItems) = (scan.servedSlices, scan.sampledItems)
+        report.compresses = shards.compresses
         report.memoryBytes = scan.servedSlices > 0 ? Double(shards.limitBytes) : 0
         return report
     }
@@ -87,6 +89,11 @@ final class MemoryProfiler: Sendable {
         }
         var report = MemoryReport()
         report.prefixes = scan.prefixes.map { row(String(decoding: $0.bytes, as: UTF8.self), of: $0.tenant, $1) }
+        report.subprefixes = scan.subprefixes.map { name, subprefix in
+            var part = row(String(decoding: name.bytes, as: UTF8.self), of: name.tenant, subprefix.tally)
+            part.parent = String(decoding: subprefix.parent, as: UTF8.self)
+            return part
+        }
         report.tenants = scan.tenants.map { row(tenant($0), $1) }
         (report.other, report.onDisk) = (row(report.other.name, scan.other), row(report.onDisk.name, scan.onDisk))
         return report

@@ -66,7 +66,9 @@ final class StatisticsRecorder: Sendable {
 
     func statistics() async -> StatisticsReport { read(await node.members()).report }
 
-    func traffic() -> TrafficReport {
+    func traffic() -> TrafficReport { trafficWithSubprefixes().report }
+
+    func trafficWithSubprefixes() -> (report: TrafficReport, subprefixes: [TrafficReport.Row]) {
         let (sum, seconds) = lastMinute.withLock { traffic in
             traffic.add(node.shared.takeSamples())
             return traffic.sum(now: SystemClock.monotonic())
@@ -86,13 +88,14 @@ final class StatisticsRecorder: Sendable {
         func rows(_ tallies: [Traffic.Name: Traffic.Tally]) -> [TrafficReport.Row] {
             tallies.map { row(String(decoding: $0.bytes, as: UTF8.self), $0.tenant, $1) }
         }
-        return TrafficReport(
+        let report = TrafficReport(
             hotKeys: rows(sum.keys),
             prefixes: rows(sum.prefixes),
             other: row("other", 0, sum.other),
             // Idle ones too.
             tenants: sum.tenants.map { row(tenant($0), 0, $1) } + tenants.values.map { TrafficReport.Row(name: $0) }
         )
+        return (report, rows(sum.subprefixes))
     }
 
     private static func seconds(from old: Reading, to new: Reading) -> Double {

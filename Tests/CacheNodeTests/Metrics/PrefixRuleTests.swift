@@ -26,12 +26,36 @@ import Testing
         #expect(prefix(Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) } == wanted)
     }
 
+    private func subprefixes(_ key: [UInt8], separator: Unicode.Scalar = ":") -> [String] {
+        let rule = PrefixRule(separator: UInt8(ascii: separator))
+        let found = key.withUnsafeBytes { key in rule.prefix(of: key).map { rule.subprefixes(of: key, after: $0) } }
+        return (found ?? []).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    private static let namespaced: [(String, [String])] = [
+        ("shop:exports/7", ["shop:exports"]), ("shop:product:7", ["shop:product"]),
+        ("shop:_session_id:2::9f2c", ["shop:_session_id"]), ("shop:profile_for_user_7", ["shop:profile_for_user"]),
+        ("shop:v2:cart:7", ["shop:v2", "shop:v2:cart"]), ("a:b:c:d:e:f", ["a:b", "a:b:c", "a:b:c:d"]),
+        ("session:9f2c:data", []), ("user:7:cart", []), ("profile_for_user_7:a:b", ["profile_for_user_7:a"]),
+        ("user7_a:b", []), ("user_7_posts", []), ("shop:", []),
+    ]
+
+    @Test(arguments: namespaced)
+    func `subprefixes add names up to the first id`(key: String, wanted: [String]) {
+        #expect(subprefixes(Array(key.utf8)) == wanted)
+    }
+
+    @Test func `a configured separator also ends subprefixes`() {
+        #expect(subprefixes(Array("shop.cart:a.7.b".utf8), separator: ".") == ["shop.cart:a"])
+    }
+
     @Test func `any key's prefix is short and not empty`() {
         var random = Xoshiro256(seed: 1)
         let pieces = [":", "/", "_", "1", "v", "é", "views/", ":1:", String(repeating: "x", count: 29)]
         for _ in 0..<5000 {
             let key = (0..<random.next() % 9).flatMap { _ in pieces[Int(random.next() % 9)].utf8 }
             #expect((1...PrefixRule.bytesMax).contains(prefix(key)?.count ?? 1), "\(key)")
+            #expect(subprefixes(key).allSatisfy { $0.utf8.count <= PrefixRule.bytesMax }, "\(key)")
         }
     }
 }

@@ -7,6 +7,8 @@ package struct MemoryReport: Codable, Hashable, Sendable {
         package var name: String
         /// The prefix's tenant.
         package var tenant: String?
+        /// Of a subprefix, the name of the prefix or subprefix that it is a part of.
+        package var parent: String?
         package var items = 0.0
         package var bytes = 0.0
         /// Items that have not been read since they were stored.
@@ -25,6 +27,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
 
         fileprivate func adding(_ other: Row) -> Row {
             var sum = self
+            sum.parent = parent ?? other.parent
             (sum.items, sum.unreadItems) = (items + other.items, unreadItems + other.unreadItems)
             (sum.bytes, sum.unreadBytes) = (bytes + other.bytes, unreadBytes + other.unreadBytes)
             (sum.reads, sum.hits) = (reads + other.reads, hits + other.hits)
@@ -78,6 +81,10 @@ package struct MemoryReport: Codable, Hashable, Sendable {
     package var total = Row(name: "total")
     /// Largest first, as the tenants.
     package var prefixes: [Row] = []
+    /// The items of `prefixes`, with each dominant prefix divided into its subprefixes. Only in the report of a cluster.
+    package var splitPrefixes: [Row]?
+    /// What `splitPrefixes` is made from. Only in the report of one node.
+    package var subprefixes: [Row]?
     /// Keys without a prefix, and those of smaller prefixes.
     package var other = Row(name: "other")
     package var tenants: [Row] = []
@@ -98,12 +105,15 @@ package struct MemoryReport: Codable, Hashable, Sendable {
     /// What `total` would take with no value compressed, and with all.
     package var plainBytes = 0.0
     package var compressedBytes = 0.0
+    /// Whether all nodes that serve slices compress values when they are full.
+    package var compresses: Bool?
 
     package init() {}
 
     /// Adds up reports and rows of the same name, sorts and cuts the lists, and derives `total`.
     ///
-    /// - Parameter sliceCount: extrapolates to so many slices, which is valid because keys are spread evenly.
+    /// - Parameter sliceCount: for the report of a cluster. It extrapolates to so many slices, which is valid because keys
+    ///   are spread evenly.
     package init(sum parts: [MemoryReport], sliceCount: Int? = nil) {
         slices = parts.reduce(0) { $0 &+ $1.slices }
         let factor = slices > 0 ? Double(sliceCount ?? slices) / Double(slices) : 1
@@ -117,6 +127,13 @@ package struct MemoryReport: Codable, Hashable, Sendable {
         other = sum(parts.map(\.other) + all.dropFirst(prefixes.count), as: other)
         total = sum(parts.map(\.other) + all, as: total)
         onDisk = sum(parts.map(\.onDisk), as: onDisk)
+        compresses = slices > 0 && parts.allSatisfy { $0.slices == 0 || $0.compresses == true }
+        let longer = largest(Self.merge(parts.flatMap { $0.subprefixes ?? [] }))
+        if sliceCount == nil {
+            subprefixes = longer
+        } else {
+            splitPrefixes = Self.merge(prefixes.flatMap(PrefixSplit(subprefixes: longer, totalBytes: total.bytes).rows))
+        }
         addReservations(parts.flatMap { $0.reservations ?? [] }, scaledBy: factor)
         addCurves(of: parts.filter { $0.curveReads > 0 })
     }

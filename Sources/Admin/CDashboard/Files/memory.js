@@ -48,7 +48,7 @@ function compression({total, plainBytes, compressedBytes}) {
 }
 
 function contents(report) {
-  const {total, prefixes, other, tenants, onDisk, missingMembers} = report;
+  const {total, splitPrefixes: prefixes = report.prefixes, other, tenants, onDisk, missingMembers} = report;
   const size = group => `${amount(group.items)} items in ${bytes(group.bytes)}`;
   return [
     note(listed(`${size(total)}, without replicas`, onDisk.items && `${size(onDisk)} on disk`)),
@@ -92,7 +92,7 @@ const prediction = report => !report.curve.length ? note('Warming up: too few re
 // The report is refreshed with each traffic report, which needs the same permission.
 export function showMemory() {
   const {report, failure} = latest(state.traffic && {}, state.traffic);
-  const isLong = report && Math.max(report.prefixes.length, report.tenants.length) > ROWS_MAX;
+  const isLong = report && Math.max((report.splitPrefixes ?? report.prefixes).length, report.tenants.length) > ROWS_MAX;
   byId('memory').hidden = !report && !failure;
   show(byId('memory'),
     html('section.card', heading('Hit ratio by capacity'), report && prediction(report)),

@@ -42,8 +42,9 @@ struct MemoryText {
 
     var lines: [Line] {
         let rest = report.other.items + report.other.reads > 0 ? [report.other] : []
+        let prefixes = report.splitPrefixes ?? report.prefixes
         let parts = [
-            summary, table("PREFIX", report.prefixes + rest), table("TENANT", report.tenants), reservations,
+            summary, table("PREFIX", prefixes + rest), table("TENANT", report.tenants), reservations,
             curve, compression,
         ]
         return Array(parts.filter { !$0.isEmpty }.joined(separator: [Line("")]))
@@ -121,6 +122,8 @@ struct MemoryText {
         let text =
             if present >= Self.gainMin {
                 "the memory holds \(Readable.tenths(present)) times the items that it would without"
+            } else if possible >= Self.gainMin, report.compresses == true {
+                "when it is full, the cache holds up to \(Readable.tenths(possible)) times the items that it would without"
             } else if possible >= Self.gainMin {
                 "with --compression lz4, a full cache holds up to \(Readable.tenths(possible)) times the items"
             } else {

@@ -22,6 +22,13 @@ package struct ContentScan: Sendable {
         }
     }
 
+    package struct Subprefix: Sendable {
+        /// The prefix or subprefix that it extends.
+        package let parent: [UInt8]
+        package fileprivate(set) var tally = Tally()
+        fileprivate var samples = 0
+    }
+
     struct SliceSize {
         var slice: Int
         var items: Int
@@ -48,6 +55,8 @@ package struct ContentScan: Sendable {
     static let itemsMax = 16_384
     private static let sliceItemsMax = 128
     private static let stepItemsMin = 512
+    /// A subprefix with fewer sampled items may be the id of one session or user.
+    private static let subprefixSamplesMin = 4
     /// The approximate number of values to copy. The next constants limit the bytes of each and of all together.
     private static let valuesWanted = 512.0
     private static let valueBytesMax = 8192
@@ -62,7 +71,13 @@ package struct ContentScan: Sendable {
     /// Their keys are not in memory.
     package private(set) var onDisk = Tally()
 
+    /// See `PrefixRule.subprefixes`.
+    package var subprefixes: [Traffic.Name: Subprefix] {
+        allSubprefixes.filter { $0.value.samples >= Self.subprefixSamplesMin }
+    }
+
     private let rule: PrefixRule
+    private var allSubprefixes: [Traffic.Name: Subprefix] = [:]
     private var remaining: [(size: SliceSize, probability: Double)] = []
     /// By tenant.
     private var values: [UInt32: [Value]] = [:]
@@ -118,6 +133,12 @@ package struct ContentScan: Sendable {
         if tenant != 0 { tenants[tenant, default: Tally()].add(item, weight: weight) }
         guard let prefix else { return other.add(item, weight: weight) }
         prefixes[Traffic.Name(tenant: tenant, bytes: prefix), default: Tally()].add(item, weight: weight)
+        let longer = key.withUnsafeBytes { rule.subprefixes(of: StoredKey.shown($0), after: prefix) }
+        for (parent, bytes) in zip([prefix] + longer, longer) {
+            let name = Traffic.Name(tenant: tenant, bytes: bytes)
+            allSubprefixes[name, default: Subprefix(parent: parent)].tally.add(item, weight: weight)
+            allSubprefixes[name]?.samples += 1
+        }
     }
 
     private mutating func drawValue(of item: ItemView, bytes: Int, weight: Double) {

@@ -6,6 +6,7 @@ package struct PrefixRule: Sendable {
 
     /// No prefix is longer.
     static let bytesMax = 64
+    private static let subprefixesMax = 3
     private static let colon = UInt8(ascii: ":")
     private static let slash = UInt8(ascii: "/")
 
@@ -23,6 +24,27 @@ package struct PrefixRule: Sendable {
         guard separator == Self.colon else { return head.firstIndex(of: separator).map { Array(key[..<$0]) } }
         let end = Self.namespaceEnd(head).flatMap { Self.nameEnd(head[$0...]) } ?? Self.nameEnd(head)
         return end.map { Array(key[..<$0]) }
+    }
+
+    /// The key's prefix extended by each of the next names, shortest first. They end before the first id.
+    func subprefixes(of key: UnsafeRawBufferPointer, after prefix: [UInt8]) -> [[UInt8]] {
+        let (head, isDefault) = (key.prefix(Self.bytesMax + 1), separator == Self.colon)
+        var (found, end) = ([[UInt8]](), prefix.count)
+        while found.count < Self.subprefixesMax, head[end] == separator || (isDefault && head[end] == Self.slash) {
+            let rest = head[(end + 1)...]
+            guard let next = isDefault ? Self.nameEnd(rest) : rest.firstIndex(of: separator), !Self.isID(rest[..<next])
+            else { break }
+            found.append(Array(key[..<next]))
+            end = next
+        }
+        return found
+    }
+
+    /// Whether a name has a word with a digit, other than a version.
+    private static func isID(_ name: Bytes) -> Bool {
+        name.split(whereSeparator: isPunctuation).contains { word in
+            word.contains(where: isDigit) && !(word.first == UInt8(ascii: "v") && word.dropFirst().allSatisfy(isDigit))
+        }
     }
 
     /// Skips Django's `:VERSION:` and `NAME:1:`, and Rails' `views/` and `NAME:views/`.

@@ -27,6 +27,8 @@ package struct Traffic: Sendable {
     package struct Part: Sendable {
         package var keys: [Name: Tally] = [:]
         package var prefixes: [Name: Tally] = [:]
+        /// Only reads; see `PrefixRule.subprefixes`.
+        package var subprefixes: [Name: Tally] = [:]
         /// Requests whose key has no prefix, or a prefix that was dropped.
         package var other = Tally()
         /// Bounded by the number of tenants in the users file.
@@ -36,6 +38,7 @@ package struct Traffic: Sendable {
 
         mutating func trim() {
             _ = Self.trim(&keys)
+            _ = Self.trim(&subprefixes)
             other.add(Self.trim(&prefixes))
         }
 
@@ -91,7 +94,7 @@ package struct Traffic: Sendable {
                     rest = rest.dropFirst(Int(sample.keyBytes))
                 }
             }
-            if max(part.keys.count, part.prefixes.count) > Self.namesMax { part.trim() }
+            if max(part.keys.count, part.prefixes.count, part.subprefixes.count) > Self.namesMax { part.trim() }
             parts.append(part)
         }
     }
@@ -110,6 +113,9 @@ package struct Traffic: Sendable {
         if tenant != 0 { part.tenants[tenant, default: Tally()].add(tally) }
         if let prefix = rule.prefix(of: key) {
             part.prefixes[Name(tenant: tenant, bytes: prefix), default: Tally()].add(tally)
+            for longer in tally.reads > 0 ? rule.subprefixes(of: key, after: prefix) : [] {
+                part.subprefixes[Name(tenant: tenant, bytes: longer), default: Tally()].add(tally)
+            }
         } else {
             part.other.add(tally)
         }
@@ -126,6 +132,7 @@ package struct Traffic: Sendable {
         for part in parts {
             for (name, tally) in part.keys { sum.keys[name, default: Tally()].add(tally) }
             for (name, tally) in part.prefixes { sum.prefixes[name, default: Tally()].add(tally) }
+            for (name, tally) in part.subprefixes { sum.subprefixes[name, default: Tally()].add(tally) }
             for (tenant, tally) in part.tenants { sum.tenants[tenant, default: Tally()].add(tally) }
             sum.other.add(part.other)
         }

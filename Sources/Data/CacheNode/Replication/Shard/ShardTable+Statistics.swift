@@ -7,6 +7,9 @@ extension ShardTable {
     /// The size at which the store evicts.
     package var limitBytes: Int { withShard(0) { $0.store.storeLimitBytes } }
 
+    /// Whether the store compresses values when it is full.
+    package var compresses: Bool { withShard(0) { $0.store.compression != .off } }
+
     func capacity() -> StoreCapacity {
         var (served, stored) = (0, 0)
         withEach { shard in
