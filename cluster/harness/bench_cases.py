@@ -148,6 +148,7 @@ SPECIAL = {
     "pool-misses": "misses of three nodes with one replica; beside three memcacheds with the same memory",
     "prediction": "the hit ratios that 'henge memory' predicts; beside real runs with that memory",
     "compressed-hit": "CPU time of a hit on a compressed value of 1 KB; beside a node without compression",
+    "compressed-zipf": "CPU time of Zipf reads and refills in three nodes with a replica; beside no compression",
     "promoted": "what a copy that took over would have of its holder's hits, in-process",
     "expiry": "share of expired items among those held",
     "idle": "processor time of 3 and of 16 nodes that nobody asks anything",
