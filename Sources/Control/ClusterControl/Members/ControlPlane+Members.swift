@@ -235,8 +235,9 @@ extension ControlPlane {
             isDeparting: lifecycle.isDeparting,
             now: call.now
         )
-        // Shards that have no ring yet get the settings with the first.
-        if (topology.cacheAside, topology.sessions) != before, !ring.members.isEmpty { call.send(.ring(topology)) }
+        // The shards start without settings, and may serve kept slices well before the first ring.
+        let isFirst = topology.version == 1 && topology.cacheAside.isOn
+        if isFirst || (topology.cacheAside, topology.sessions) != before { call.send(.cacheAside(topology)) }
         call.effects.append(.publish(topology))
     }
 }

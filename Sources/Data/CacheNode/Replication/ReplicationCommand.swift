@@ -43,6 +43,8 @@ package enum ReplicationCommand: Sendable {
     case interrupt(PeerNumber)
     /// The desired placement has changed.
     case ring(Topology)
+    /// The cache-aside settings or the sessions have changed. The topology may have no ring yet.
+    case cacheAside(Topology)
     case version(ClusterVersion)
     case itemRules(ItemRules)
     case compression(CompressionMode)

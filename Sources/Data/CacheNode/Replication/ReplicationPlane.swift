@@ -95,10 +95,8 @@ package struct ReplicationPlane: ~Copyable {
         case .interrupt(let peer): shards.withEach { $0.interrupt(peer, &turn) }
         case .ring(let topology):
             ring = topology
-            shards.withEach {
-                $0.follow(topology)
-                $0.adoptCacheAside(of: topology, turn.context)
-            }
+            shards.withEach { $0.follow(topology) }
+        case .cacheAside(let topology): shards.withEach { $0.adoptCacheAside(of: topology, turn.context) }
         case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .compression(let mode): shards.withEach { $0.store.compression = mode }

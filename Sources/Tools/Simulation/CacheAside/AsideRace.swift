@@ -37,13 +37,17 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case racingPool, doubleCheck
     /// A row is loaded before a delete and its key is missed after it. Then it is touched, or the primary has crashed.
     case earlyLoad, earlyLoadTouched, earlyLoadAtNewPrimary
+    /// Such a row is stored at the end of a hot restart of its primary, which keeps its slices if there are no replicas.
+    case earlyLoadInRestart
     /// A pool lends the reader's connection to an updater that sets the key.
     case lentForSet
     /// Many keys are read twice and never set. Reads of their prefix do not wait after this race.
     case absentRows
 
     /// Without one, nothing is promised in it.
-    var needsHoldOff: Bool { [.earlyLoad, .earlyLoadTouched, .earlyLoadAtNewPrimary, .lentForSet].contains(self) }
+    var needsHoldOff: Bool {
+        [.earlyLoad, .earlyLoadTouched, .earlyLoadAtNewPrimary, .earlyLoadInRestart, .lentForSet].contains(self)
+    }
 }
 
 /// Runs one `AsideRace` on a new key. Each of its requests lets time pass until the reply.
@@ -163,6 +167,7 @@ struct AsideRaceScript {
             }
         case .earlyLoad, .earlyLoadTouched, .earlyLoadAtNewPrimary:
             loadEarly(touches: race == .earlyLoadTouched, failsOver: race == .earlyLoadAtNewPrimary)
+        case .earlyLoadInRestart: loadEarlyAndRestart()
         case .lentForSet:
             read(on: first)
             let value = query(isGuarded: false)
@@ -219,6 +224,15 @@ struct AsideRaceScript {
         readAfterExpiry()
         guard failsOver else { return }
         world.start(1)
+        world.settle(within: 60_000)
+    }
+
+    private func loadEarlyAndRestart() {
+        let value = query(isGuarded: false)
+        update(on: other)
+        world.restartCoordinator(world.nodes[1])
+        store(value, on: first)
+        readAfterExpiry()
         world.settle(within: 60_000)
     }
 
