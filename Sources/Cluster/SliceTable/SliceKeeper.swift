@@ -242,7 +242,9 @@ package struct SliceKeeper: Sendable {
             watermark = StreamWatermark()
             leader = nil
         }
-        if servingState.servingEpoch == 0, !servingState.isNext(view) { followers = [] }
+        // The caller ends the streams of these followers now. It would not notice if `beginStreams` dropped them.
+        let isPreparing = servingState.isNext(view) && streamEpoch == view.row.epoch
+        if servingState.servingEpoch == 0, !isPreparing { followers = [] }
         return isEmptied
     }
 

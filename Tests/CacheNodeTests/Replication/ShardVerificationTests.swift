@@ -62,6 +62,14 @@ import Testing
         #expect(broken(at: primary) { $0.streams.removeAll() }.contains(.followersHaveStreams))
     }
 
+    @Test func `a stream without a follower is noticed`() {
+        let found = broken(at: primary) { state in
+            let replica = state.streams.all[0].replica
+            state.keeper.interrupt(replica)
+        }
+        #expect(found.contains(.streamsHaveFollowers))
+    }
+
     @Test func `a primary that the log does not name is noticed`() {
         #expect(broken(at: primary) { $0.view = SliceView() }.contains(.logNamesPrimary))
     }

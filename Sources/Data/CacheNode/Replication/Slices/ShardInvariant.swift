@@ -20,6 +20,7 @@ package enum ShardInvariant: Hashable, Sendable {
 
     // The fields of `SliceState` explain these.
     case followersHaveStreams
+    case streamsHaveFollowers
     case logNamesPrimary
     case primaryFollowsNoStream
     case onlyPrimaryHoldsReplies

@@ -13,7 +13,7 @@ struct SliceState {
 
     // As the primary.
 
-    /// Each of the keeper's followers has one. Streams of an earlier epoch may remain until the view changes.
+    /// Each of the keeper's followers has one, and there are no others.
     var streams = OutStreams()
     /// Empty unless the node serves the slice. Their positions never fall, and none is beyond the keeper's watermark.
     var answers = PendingReplies.Queue()
@@ -125,6 +125,7 @@ struct SliceState {
             if keeper.followers.contains(where: { follower in !all.contains { $0.belongs(to: follower) } }) {
                 broken.append(.followersHaveStreams)
             }
+            if all.count > keeper.followers.count { broken.append(.streamsHaveFollowers) }
             if isServed, !view.isPrimary, !view.isPrevious { broken.append(.logNamesPrimary) }
             if isServed, source != nil { broken.append(.primaryFollowsNoStream) }
             if !isServed, !answers.isEmpty { broken.append(.onlyPrimaryHoldsReplies) }
