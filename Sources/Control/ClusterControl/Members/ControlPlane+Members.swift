@@ -236,7 +236,7 @@ extension ControlPlane {
             now: call.now
         )
         // The shards start without settings, and may serve kept slices well before the first ring.
-        let isFirst = topology.version == 1 && topology.cacheAside.isOn
+        let isFirst = topology.version == 1 && topology.cacheAside != CacheAsideSettings()
         if isFirst || (topology.cacheAside, topology.sessions) != before { call.send(.cacheAside(topology)) }
         call.effects.append(.publish(topology))
     }
