@@ -128,6 +128,7 @@ package final class World {
         }
         applications = options.load.aside.map { Applications(self, $0) }
         history.onFailure = { [unowned self] text in fail(text) }
+        history.storedKey = { [unowned self] in storedKey($0) }
         history.returnExcuse = { [unowned self] in returnExcuse(for: $0, storedAt: $1) }
         schedule(.check, after: 20_000_000)
     }

@@ -6,8 +6,8 @@ import ClusterCore
 ///
 /// The clients use the first gateway if there is one, and otherwise n1. The key's primary is n2.
 package enum AsideRace: String, CaseIterable, Sendable {
-    /// A refill arrives after a delete: as `set`, as `add`, or after a flush.
-    case lateSet, lateAdd, flush
+    /// A refill arrives after a delete: as `set`, as `add`, or after a flush of all keys or by prefix.
+    case lateSet, lateAdd, flush, prefixFlush
     /// An updater's `set` follows an old miss of its connection.
     case updateBySet
     /// A pool sends the refill on another connection, on that of a later miss, or on the one that sent the delete.
@@ -92,6 +92,12 @@ struct AsideRaceScript {
         case .lateSet: refillLate { update(on: other) }
         case .lateAdd: refillLate(by: "add") { update(on: other) }
         case .flush: refillLate { flush() }
+        case .prefixFlush:
+            refillLate {
+                var hasEnded = false
+                PrefixFlush(AsideLoad.prefix).begin(in: world) { _ in hasEnded = true }
+                wait { hasEnded }
+            }
         case .updateBySet: updateBySet()
         case .otherConnection: refillLate(on: second, isDedicated: false) { update(on: other) }
         case .swappedConnections:

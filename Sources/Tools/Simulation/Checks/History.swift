@@ -22,6 +22,8 @@ final class History {
         var expiresAt = UInt64.max
         /// How long after its answer a flush takes effect, in nanoseconds.
         var delay: UInt64 = 0
+        /// The keys of a flush; nil for all.
+        var filter: FlushFilter?
         /// It certainly has no effect.
         var isVoid = false
         /// So large that it may be refused for lack of room, which removes the old value before the reply arrives.
@@ -70,6 +72,8 @@ final class History {
     var onFailure: ((String) -> Void)?
     /// Why an item whose write began at that time may return after a miss.
     var returnExcuse: (String, UInt64) -> Excuse? = { _, _ in nil }
+    /// The key that the nodes store for a name of this history.
+    var storedKey: (String) -> [UInt8] = { Array($0.utf8) }
     /// When the last split brain ended: 0 if there was none, and the maximum while it lasts.
     var splitUntil: UInt64 = 0
     private(set) var excuses = ExcuseCounts()
@@ -190,6 +194,33 @@ final class History {
         return counter
     }
 
+    /// A flush by prefix. It leaves delayed flushes as they are.
+    func beginFlush(at time: UInt64, matching filter: FlushFilter) -> Int {
+        counter += 1
+        flushes.append(Write(number: counter, isDelete: true, invoked: time, filter: filter))
+        return counter
+    }
+
+    /// The flush was refused as a whole.
+    func voidFlush(_ number: Int) { flushes.removeAll { $0.number == number } }
+
+    private func flushes(of key: String) -> [Write] {
+        guard flushes.contains(where: { $0.filter != nil }) else { return flushes }
+        return storedKey(key).withUnsafeBytes { stored in flushes.filter { $0.filter?.matches(stored) ?? true } }
+    }
+
+    /// Fails if a command has found a counter or a list that a flush by prefix had removed.
+    private func checkFlushes(of key: String, madeBy made: UInt64, _ command: Command) {
+        for flush in flushes(of: key)
+        where flush.filter != nil && flush.invoked > made && flush.effectiveBy < command.invoked {
+            let times = [made, command.invoked].map(Self.milliseconds)
+            return failOutsideSplit(
+                command.invoked,
+                "STALE: \(key) made by \(times[0]) is found at \(times[1]), after the flush in \(Self.span(flush.invoked, flush.effectiveBy))"
+            )
+        }
+    }
+
     func endFlush(_ number: Int, isDone: Bool, at time: UInt64) {
         guard isDone, let index = flushes.firstIndex(where: { $0.number == number }) else { return }
         flushes[index].acknowledged = time + flushes[index].delay
@@ -259,7 +290,7 @@ final class History {
                 )
             }
         }
-        for other in all[(index + 1)...] + flushes where !other.isVoid {
+        for other in all[(index + 1)...] + flushes(of: "r\(key)") where !other.isVoid {
             guard other.invoked > min(write.effectiveBy, write.abandonedAt), other.effectiveBy < command.invoked else {
                 continue
             }
@@ -294,13 +325,13 @@ final class History {
             if other.isDelete { return .absent(other.failedAt == .max ? .deleted : .failedDelete) }
             return .absent(isOversized ? .oversizedWrite : .expired)
         }
-        return expectation(storedAt: store.invoked)
+        return expectation(of: "r\(key)", storedAt: store.invoked)
     }
 
     /// For a key that only a flush removes. `storedAt`: when its last acknowledged write began.
-    func expectation(storedAt: UInt64?) -> Expectation {
+    func expectation(of key: String, storedAt: UInt64?) -> Expectation {
         guard let storedAt else { return .absent(.neverStored) }
-        return flushes.contains { end(of: $0) >= storedAt } ? .absent(.flushed) : .stored(storedAt)
+        return flushes(of: key).contains { end(of: $0) >= storedAt } ? .absent(.flushed) : .stored(storedAt)
     }
 
     /// Checks a successful cas: no write may have come between it and the read of the expected value, which ended at
@@ -351,6 +382,7 @@ final class History {
         }
         if life.isVoid { failOutsideSplit(life.invoked, "c\(key) is \(value), whose start was refused") }
         checkReturn(of: "c\(key)", storedBy: life.made, command)
+        checkFlushes(of: "c\(key)", madeBy: life.made, command)
         var possible: UInt64 = 0
         var certain: UInt64 = 0
         for other in all {
@@ -390,7 +422,7 @@ final class History {
     func expectation(ofCounter key: Int, _ command: Command) -> Expectation {
         let made = counters[key]?.last { $0.made < command.invoked }?.invoked
         let changed = increments[key]?.last { !$0.isVoid && $0.completed < command.invoked }?.invoked
-        return expectation(storedAt: [made, changed].compactMap { $0 }.max())
+        return expectation(of: "c\(key)", storedAt: [made, changed].compactMap { $0 }.max())
     }
 
     // MARK: - Lists
@@ -425,6 +457,7 @@ final class History {
         }
         if record.isVoid { failOutsideSplit(record.invoked, "l\(key) begins with s\(life), which was refused") }
         checkReturn(of: "l\(key)", storedBy: record.made, command)
+        checkFlushes(of: "l\(key)", madeBy: record.made, command)
         for newer in lists[key] ?? [] where newer.made < command.invoked && newer.invoked > record.made {
             failOutsideSplit(command.invoked, "STALE: l\(key) is of life \(life), after life \(newer.life) was made")
         }
@@ -458,7 +491,7 @@ final class History {
     func expectation(ofList key: Int, _ command: Command) -> Expectation {
         let made = lists[key]?.last { $0.made < command.invoked }?.invoked
         let changed = appends[key]?.last { !$0.isVoid && $0.completed < command.invoked }?.invoked
-        return expectation(storedAt: [made, changed].compactMap { $0 }.max())
+        return expectation(of: "l\(key)", storedAt: [made, changed].compactMap { $0 }.max())
     }
 
     static func span(_ from: UInt64, _ to: UInt64) -> String { milliseconds(from) + "..." + milliseconds(to) }

@@ -12,10 +12,12 @@ extension World {
     private static let handoffMillisecondsMax: UInt64 = 500
 
     /// The hash under which the nodes store a key.
-    func hash(of key: String) -> UInt64 {
+    func hash(of key: String) -> UInt64 { KeyHash.hash(storedKey(key)) }
+
+    func storedKey(_ key: String) -> [UInt8] {
         let name = key.utf8.first == UInt8(ascii: "r") ? Int(key.dropFirst()).map { registers[$0] } : nil
         let prefix = options.load.hasTenants ? StoredKey.prefix(of: StoredKey.number(ofTenant: "own")) : []
-        return KeyHash.hash(prefix + (name ?? key).utf8)
+        return prefix + (name ?? key).utf8
     }
 
     // MARK: - Misses

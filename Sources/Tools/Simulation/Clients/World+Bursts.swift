@@ -50,7 +50,7 @@ extension World {
     /// Reads all items of the bursts with multi-gets. Each miss needs an excuse.
     func readBursts(keysPerGet: Int) {
         readBursts(keysPerGet: keysPerGet) { [self] number, sentAt, machine in
-            let expectation = history.expectation(storedAt: burstItems[number].storedAt)
+            let expectation = history.expectation(of: "b\(number)", storedAt: burstItems[number].storedAt)
             judgeMiss(
                 of: "b\(number)",
                 expectation,

@@ -119,7 +119,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes + reservations
+        + votes + reservations + flushes
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

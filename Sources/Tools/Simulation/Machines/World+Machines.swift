@@ -38,6 +38,7 @@ extension World {
         replication.reads = options.reads
         replication.rules = options.rules.replication
         replication.clusterRules = options.rules.cluster
+        if let rate = options.load.sweepItemsPerSecond { replication.flushSweepItemsPerSecond = rate }
         if let count = options.load.outcomesMax { replication.requestsKnownMax = count }
         if let bytes = options.load.snapshotBytesMax {
             replication.snapshotBytesMax = bytes

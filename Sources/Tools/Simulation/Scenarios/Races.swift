@@ -52,7 +52,7 @@ extension World {
     }
 
     private func judgeSecondWinner(of key: String, since first: UInt64) {
-        if case .absent(let excuse) = history.expectation(storedAt: first) { return history.use(excuse) }
+        if case .absent(let excuse) = history.expectation(of: key, storedAt: first) { return history.use(excuse) }
         if let excuse = lossExcuse(for: key, storedAt: first, askedAt: first) { return history.use(excuse) }
         fail("\(key) has two winners in \(History.span(first, time))")
     }

@@ -45,6 +45,9 @@ package struct Scenario: Sendable {
         case flushAll
         /// Another tenant writes keys of the same names, and flushes what it has.
         case flushOther
+        case flushPrefix(PrefixFlush)
+        /// Fails unless the rules of such flushes are gone within so many milliseconds.
+        case awaitSweep(UInt64)
         /// A flush that comes so many seconds later.
         case flushLater(UInt64)
         /// Datagram loss, in thousandths.
@@ -419,6 +422,8 @@ extension Scenario {
         case .checkReservations: world.checkReservations()
         case .flushAll: world.flushAll()
         case .flushOther: world.flushOther()
+        case .flushPrefix(let flush): flush.begin(in: world)
+        case .awaitSweep(let limit): PrefixFlush.awaitSweep(within: limit, in: world)
         case .flushLater(let seconds): world.flushAll(afterSeconds: seconds)
         case .loss(let thousandths): world.network.lossThousandths = thousandths
         case .lossOfAll(let thousandths): world.loseOfAll(thousandths)
@@ -514,7 +519,7 @@ extension Scenario {
     /// The scenarios that are run by name.
     package static let all =
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
-        + ofLargeClusters + ofSickNodes + ofVotes + ofReservations
+        + ofLargeClusters + ofSickNodes + ofVotes + ofReservations + ofFlushes
 
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {

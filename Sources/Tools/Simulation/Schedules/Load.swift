@@ -45,6 +45,8 @@ package struct Load: Hashable, Sendable {
     package var writeTimeoutMilliseconds: UInt64?
     /// How many outcomes of writes a shard remembers; with few, some are forgotten during a retry. Nil: the default.
     package var outcomesMax: Int?
+    /// How many items a node examines per second after a flush by prefix. Nil: the default.
+    package var sweepItemsPerSecond: UInt64?
     /// Clients belong to a tenant, and another one has keys of the same names.
     package var hasTenants = false
     /// Each start and each reload of a node draws its compression anew.

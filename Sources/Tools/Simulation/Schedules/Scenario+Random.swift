@@ -144,6 +144,7 @@ extension Scenario {
         }
         if !isPlain { scenario.drawFullCache(seed: seed) }
         if !isPlain { ReservationDraw.apply(to: &scenario, seed: seed) }
+        if !isPlain { FlushDraw.apply(to: &scenario, seed: seed) }
         if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
         return scenario
     }

@@ -16,6 +16,7 @@ package struct Schedule: Sendable {
         case pipeline, fillDelay
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
+        case sweep
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
     }
@@ -85,6 +86,7 @@ package struct Schedule: Sendable {
         }
         if let timeout = load.timeoutMilliseconds { options.append("timeout=\(timeout)") }
         if let timeout = load.writeTimeoutMilliseconds { options.append("writeTimeout=\(timeout)") }
+        if let rate = load.sweepItemsPerSecond { options.append("sweep=\(rate)") }
         if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
@@ -168,6 +170,7 @@ package struct Schedule: Sendable {
         case .pauses: scenario.load.pauseMillisecondsMax = UInt64(try count(1...10_000))
         case .timeout: scenario.load.timeoutMilliseconds = try milliseconds(Load.timeoutMillisecondsRange)
         case .writeTimeout: scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
+        case .sweep: scenario.load.sweepItemsPerSecond = UInt64(try count(1...1_000_000_000))
         case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()
@@ -288,6 +291,14 @@ struct Words {
             throw ScheduleError("there is no \(kind) '\(name)'; there are \(names)")
         }
         return choice
+    }
+
+    /// Prefixes up to the end.
+    mutating func flush() throws(ScheduleError) -> PrefixFlush {
+        guard let flush = PrefixFlush(checking: exchange(&rest, with: []).map(String.init)) else {
+            throw ScheduleError("'\(text)' lacks prefixes, or has an empty one or too many")
+        }
+        return flush
     }
 
     /// A node by its name: `n1` is the first.

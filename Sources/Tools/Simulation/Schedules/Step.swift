@@ -13,6 +13,7 @@ extension Scenario.Step {
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
         case limitSavedStore
         case reserve, flood, checkReservations
+        case flushPrefix, awaitSweep
         case awaitVoters, keepVoters, awaitRing
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
@@ -64,6 +65,8 @@ extension Scenario.Step {
         case .reserve(let all): (["reserve"] + all.list.map { "\($0.name) \($0.permille / 10)" }).joined(separator: " ")
         case .flood(let percent): "flood \(percent)"
         case .checkReservations: "checkReservations"
+        case .flushPrefix(let flush): "flushPrefix " + flush.words.joined(separator: " ")
+        case .awaitSweep(let limit): "awaitSweep \(limit)"
         case .loss(let thousandths): "loss \(thousandths)"
         case .lossOfAll(let thousandths): "lossOfAll \(thousandths)"
         case .slow: "slow"
@@ -185,6 +188,8 @@ extension Scenario.Step {
         case .fill: self = .fill(percent: Int(try words.number("a percentage", in: 1...100)))
         case .flushAll: self = .flushAll
         case .flushOther: self = .flushOther
+        case .flushPrefix: self = .flushPrefix(try words.flush())
+        case .awaitSweep: self = .awaitSweep(try words.number("a time"))
         case .loss: self = .loss(try words.number("a number of thousandths"))
         case .lossOfAll: self = .lossOfAll(try words.number("a number of thousandths"))
         case .slow: self = .slow
@@ -300,6 +305,7 @@ extension Scenario.Step {
         case .awaitVoters(_, _, let nodes): nodes
         case .keepVoters, .awaitRing: []
         case .reserve, .flood, .checkReservations: []
+        case .flushPrefix, .awaitSweep: []
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
@@ -366,6 +372,7 @@ extension Scenario.Step {
             .auxiliary
         case .awaitVoters, .keepVoters, .awaitRing: .none
         case .reserve, .flood, .checkReservations: .none
+        case .flushPrefix, .awaitSweep: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
             .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,

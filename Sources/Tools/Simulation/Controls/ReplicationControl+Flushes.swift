@@ -1,0 +1,57 @@
+import ClusterCore
+
+// Controls of the rules for flushes by prefix. The clients only read after the flush, so that no write hides an old item.
+
+extension ReplicationControl {
+    private static let onDisk = "values=600 disk=32 diskAfter=100"
+
+    static let flushes: [ReplicationControl] = [
+        ReplicationControl(
+            "replicatesFlushRules",
+            NodeRules(.without(\.replicatesFlushRules)),
+            breaks: .nothingStale,
+            in: "nodes=3; run 500; stopWrites; flushPrefix r1; run 100; crash n1; run 1500"
+        ),
+        ReplicationControl(
+            "resyncsCarryFlushRules",
+            NodeRules(.without(\.resyncsCarryFlushRules)),
+            breaks: .nothingStale,
+            in:
+                "nodes=3 keys=1000 sweep=1 \(onDisk); run 1500; stopWrites; pause n3; run 1500; flushPrefix r; run 300; "
+                + "resume n3; settle 20000; run 1000"
+        ),
+        ReplicationControl(
+            "checkpointsFlushRules",
+            NodeRules(.without(\.checkpointsFlushRules)),
+            breaks: .nothingStale,
+            in: "nodes=1 replicas=0 sweep=1; run 500; stopWrites; flushPrefix r1; run 100; restart n1; "
+                + "awaitSuccessor n1 20000; run 1000"
+        ),
+        ReplicationControl(
+            "filtersDiskRecords",
+            NodeRules(.without(\.filtersDiskRecords)),
+            breaks: .nothingStale,
+            in: "nodes=1 replicas=0 sweep=1 \(onDisk); run 500; stopWrites; run 300; flushPrefix r1; run 500"
+        ),
+        ReplicationControl(
+            "sweepsDiskRecords",
+            NodeRules(.without(\.sweepsDiskRecords)),
+            breaks: .nothingStale,
+            in: "nodes=1 replicas=0 \(onDisk); run 500; stopWrites; run 300; flushPrefix r1; run 1000"
+        ),
+        ReplicationControl(
+            "prefixFlushesOutdateRefills",
+            NodeRules(.without(\.prefixFlushesOutdateRefills)),
+            breaks: .freshRows,
+            in: "nodes=3 replicas=1 clients=0 aside=mixed asideThreads=0; race prefixFlush"
+        ),
+        ReplicationControl(
+            "prefixFlushesSupersedeWrites",
+            NodeRules(.without(\.prefixFlushesSupersedeWrites)),
+            breaks: .nothingStale,
+            in:
+                "nodes=4 clients=40 keys=200 timeout=100; run 300; cut n4 n1; run 50; stopWrites; run 150; pause n4; heal; "
+                + "run 1500; flushPrefix r; run 300; resume n4; settle 20000; run 1000"
+        ),
+    ]
+}
