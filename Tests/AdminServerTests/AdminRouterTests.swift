@@ -280,6 +280,21 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(await ask("POST", "/v1/flush", type: "application/json", body: "{}").status == 200)
     }
 
+    @Test(arguments: ["/v1/flush/prefix", "/v1/flush/estimate"])
+    func `a flush by prefix takes no request that could flush more than was meant`(_ path: String) async {
+        let bodies = [
+            "{}", #"{"prefixes":[]}"#, #"{"prefixes":[""]}"#, #"{"prefixes":"a"}"#, #"{"prefix":["a"],"except":["b"]}"#,
+            #"{"prefixes":null,"except":["b"]}"#, #"{"prefixes":["a"],"tenant":null}"#,
+            #"{"prefixes":["a"],"tenant":""}"#, #"{"prefixes":["a"],"dryRun":true}"#, #"{"except":["a*"]}"#,
+        ]
+        for body in bodies {
+            #expect(await ask("POST", path, type: "application/json", body: body).status == 400, "\(body)")
+        }
+        let body = #"{"prefixes":["a"]}"#
+        #expect(await ask("POST", path + "?tenant=a", type: "application/json", body: body).status == 400)
+        #expect(await ask("POST", path, type: "application/json", body: body).status == 200)
+    }
+
     @Test func `degraded and settled`() {
         var status = FakeNode.status()
         #expect(!status.isIncomplete && !status.isSettled)

@@ -157,6 +157,8 @@ struct FakeNode: NodeAdministration {
     func inspect(_ key: NamedKey, _ reach: Reach) async -> KeyReport {
         KeyReport(key, slice: 9, epoch: 4, holder: nil, owners: [])
     }
+    func flush(_ request: PrefixFlushRequest) async {}
+    func preview(_ request: PrefixFlushRequest) async -> Preview { Preview(command: request.command) }
     func run(_ request: ItemRequest) async -> [UInt8] { [] }
     func ask(node: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
         if node != "n2" { throw .unknownNode(node) }

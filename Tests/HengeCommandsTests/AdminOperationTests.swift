@@ -45,4 +45,41 @@ import Testing
         }
         #expect(await node.requests == [.flush(tenant: nil), .flush(tenant: "shop")])
     }
+
+    @Test func `a flush by prefix passes all its options on, and a dry run flushes nothing`() async throws {
+        let node = ScriptedNode([cluster("n1", [])])
+        try await serving(node) { address, _ in
+            let (options, recorder) = (
+                "--prefix a: --prefix b --except a:x --except-sessions --tenant shop", Recorder()
+            )
+            #expect(await run("flush \(options) --dry-run -n \(address)", recorder.context()) == 0)
+            #expect(recorder.output.contains("the items of tenant shop that begin with 'a:' or 'b'"))
+            #expect(await run("flush \(options) -n \(address)", Recorder().context()) == 2)
+            #expect(await run("flush \(options) -y -n \(address)", Recorder().context()) == 0)
+        }
+        let expected = PrefixFlushRequest(prefixes: ["a:", "b"], except: ["a:x"], exceptSessions: true, tenant: "shop")
+        #expect(await node.prefixFlushes == [expected])
+        #expect(await node.requests == [])
+    }
+
+    @Test(arguments: [
+        ["--prefix", ""], ["--except", ""], ["--prefix", "a:*"], ["--prefix", "ab", "--except", "a"],
+        ["--prefix", String(repeating: "k", count: 251)], (0...64).flatMap { ["--prefix", "k\($0):"] },
+    ])
+    func `a doubtful prefix flushes nothing`(_ options: [String]) async throws {
+        let node = ScriptedNode([cluster("n1", [])])
+        try await serving(node) { address, _ in
+            #expect(await HengeProgram.run(["flush", "-y", "-n", address] + options, in: Recorder().context()) == 2)
+        }
+        #expect(await node.prefixFlushes == [])
+        #expect(await node.requests == [])
+    }
+
+    @Test func `a flush by prefix waits for earlier ones`() async throws {
+        let node = ScriptedNode([cluster("n1", [])])
+        try await serving(node) { address, _ in
+            #expect(await run("flush --prefix late -y -n \(address)", Recorder().context()) == 0)
+        }
+        #expect(await node.prefixFlushes.count == 3)
+    }
 }

@@ -161,6 +161,7 @@ actor ScriptedNode: NodeAdministration {
     private(set) var forgotten: [String] = []
     /// The item requests that it received.
     private(set) var requests: [ItemRequest] = []
+    private(set) var prefixFlushes: [PrefixFlushRequest] = []
     /// How often it was asked to force a bootstrap.
     private(set) var formations = 0
     /// The cluster's keys; changes reach all members at once.
@@ -301,6 +302,18 @@ actor ScriptedNode: NodeAdministration {
         if let objection { throw objection }
         requests.append(request)
         return Array("one\u{1b}[2J\ntwo".utf8)
+    }
+
+    /// The prefix `late` is refused twice for earlier flushes.
+    func flush(_ request: PrefixFlushRequest) async throws(AdministrationError) {
+        if let objection { throw objection }
+        prefixFlushes.append(request)
+        guard request.prefixes == ["late"], prefixFlushes.count < 3 else { return }
+        throw .refused(check: PrefixFlushRequest.awaitsSweep, detail: "earlier flushes are still being swept")
+    }
+
+    func preview(_ request: PrefixFlushRequest) async -> Preview {
+        Preview(lines: [.init("loses", request.items)], command: request.command, confirmation: "prod")
     }
 
     func statistics() async -> StatisticsReport { sampleStatistics("n1") }

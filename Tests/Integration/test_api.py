@@ -118,6 +118,8 @@ class ApiTest(ClusterTest):
         self.ask("value", key="a", status=404)
         self.assertIn("did you mean 'shop'", self.ask("value", key="a", tenant="shpo", status=409)["detail"])
         self.ask("value/set", b"", key="a")
+        self.ask("flush/estimate", {"prefixes": ["a:"], "except": ["a:b"], "exceptSessions": True, "tenant": "shop"})
+        self.ask("flush/prefix", {"prefixes": ["a:"], "except": ["a:b"], "exceptSessions": True, "tenant": "shop"})
         self.ask("flush", {"tenant": "shop"})
         self.ask("value", key="a", tenant="shop", status=404)
         self.assertEqual(self.ask("value", key="a"), b"")

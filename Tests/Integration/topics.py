@@ -12,7 +12,7 @@ PATTERNS = {
     # These need the programs of earlier releases.
     "upgrades": "*upgrade cluster_settings compression memory_option memory_report setting_scopes watch",
     "clients": "bridge* cache_aside* gateway* memcached_options near_cache noreply short_timeouts streams tenant* tls",
-    "storage": "disk* hot_restart reservations saved_store stalled_restarts",
+    "storage": "disk* flush_prefix hot_restart reservations saved_store stalled_restarts",
     "operations": "changed_files interim_process keys monitoring page readme runbooks setup* states terminal units",
     "load": "bench chaos* many scale",
     "faults": "*",

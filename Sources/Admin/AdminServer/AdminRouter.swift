@@ -258,6 +258,13 @@ package struct AdminRouter: Sendable {
             return fields["tenant"]
         }
 
+        func prefixFlush() throws(AdministrationError) -> PrefixFlushRequest {
+            guard request.target == route.rawValue else { throw wrongBody }
+            let flush: PrefixFlushRequest = try decoded()
+            if let problem = flush.problem { throw .malformed(problem) }
+            return flush
+        }
+
         private var wrongBody: AdministrationError {
             .malformed("the request body is invalid. Usage: " + route.definition.about)
         }
@@ -384,6 +391,10 @@ package struct AdminRouter: Sendable {
             return try await run(.set(try query.key(), value: call.request.body, flags: flags, seconds: seconds), node)
         case .valueDelete: return try await run(.delete(try query.key()), node)
         case .flush: return try await run(.flush(tenant: try call.flushedTenant()), node)
+        case .flushPrefix:
+            try await node.flush(try call.prefixFlush())
+            return Self.json([String: String]())
+        case .flushEstimate: return Self.json(try await node.preview(try call.prefixFlush()))
         case .settingsCompare: return Self.json(try await node.compareSettings())
         case .drain:
             let task = try await node.drain(node: try call.named(\.node), force: call.isForced, by: call.caller)

@@ -96,6 +96,12 @@ package protocol NodeAdministration: ProcessAdministration {
         force: Bool
     ) async throws(AdministrationError) -> Preview
 
+    /// Returns once the matching items are gone from all nodes. The request must have no `problem`, here and in `preview`.
+    func flush(_ request: PrefixFlushRequest) async throws(AdministrationError)
+
+    /// What that would remove.
+    func preview(_ request: PrefixFlushRequest) async throws(AdministrationError) -> Preview
+
     /// The key's metadata at each owner. This does not count as a read.
     func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport
 

@@ -26,6 +26,8 @@ enum Route: String, CaseIterable {
     case valueSet = "/v1/value/set"
     case valueDelete = "/v1/value/delete"
     case flush = "/v1/flush"
+    case flushPrefix = "/v1/flush/prefix"
+    case flushEstimate = "/v1/flush/estimate"
     case doctor = "/v1/doctor"
     case settingsCompare = "/v1/settings/compare"
     case reload = "/v1/reload"
@@ -85,6 +87,16 @@ enum Route: String, CaseIterable {
             ("POST", .admin, "Stores the request body as an item: '?key=KEY&tenant=TENANT&seconds=N&flags=N'.")
         case .valueDelete: ("POST", .admin, "Deletes '?key=KEY&tenant=TENANT'; returns 404 if the item does not exist.")
         case .flush: ("POST", .admin, #"Flushes all items with {}, or the items of one tenant with {"tenant":"NAME"}."#)
+        case .flushPrefix:
+            (
+                "POST", .admin,
+                #"Flushes by prefix: {"prefixes":["P"],"except":["P"],"exceptSessions":false,"tenant":"NAME"}."#
+            )
+        case .flushEstimate:
+            (
+                "POST", .read,
+                #"Previews a flush by prefix: {"prefixes":["P"],"except":["P"],"exceptSessions":false,"tenant":"NAME"}."#
+            )
         case .doctor: ("POST", .read, "Runs diagnostic checks between the members.")
         case .settingsCompare: ("POST", .read, "Returns the settings of all members for comparison.")
         case .reload: ("POST", .operate, #"Reloads the settings of this node, or of a member with {"node":"NAME"}."#)
@@ -118,7 +130,7 @@ enum Route: String, CaseIterable {
     var isForProbes: Bool { [.livez, .readyz, .version, .metrics].contains(self) }
 
     /// Whether its response reveals cache keys.
-    var showsKeys: Bool { [.traffic, .memory, .key].contains(self) }
+    var showsKeys: Bool { [.traffic, .memory, .key, .flushEstimate].contains(self) }
 
     /// Whether it reads or writes a value.
     var isAboutValue: Bool { [.value, .valueSet, .valueDelete].contains(self) }

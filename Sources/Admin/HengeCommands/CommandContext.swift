@@ -48,6 +48,8 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
     var doubtfulAddress: HostAndPort?
     /// The node does not have the route that was requested.
     var isUnknownRoute = false
+    /// The name of the node's safety check that has refused.
+    var check: String?
 
     package init(_ status: ExitStatus, _ description: String) {
         self.status = status

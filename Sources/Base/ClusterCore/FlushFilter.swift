@@ -48,6 +48,9 @@ package final class FlushFilter: Hashable, Sendable {
             """
     }
 
+    /// Whether it matches every key that is no session.
+    package var sparesOnlySessions: Bool { tenant == nil && patterns.isEmpty }
+
     /// Whether keys of that tenant may match.
     package func covers(tenant other: UInt32) -> Bool { tenant == nil || tenant == other }
 

@@ -1,7 +1,7 @@
 package import CacheNode
 import CacheStore
 package import ClusterControl
-import ClusterCore
+package import ClusterCore
 import Encryption
 import Glibc
 import Membership
@@ -343,6 +343,18 @@ package final class Node: Restartable {
         shared.connections.add(1, ordering: .relaxed)
         shared.workers[0].connections.add(1, ordering: .relaxed)
         shared.workers[0].post(.client(ArrivingClient(descriptor: descriptor, origin: .administrator(tenant: tenant))))
+    }
+
+    /// Flushes the matching keys in the whole cluster. A worker that stops meanwhile never reports, so that counts as a failure.
+    package func flush(_ filter: FlushFilter) async -> PrefixFlushResult {
+        let (results, continuation) = AsyncStream.makeStream(of: PrefixFlushResult.self)
+        let timeout = Task {
+            try await Task.sleep(for: .milliseconds(2 * shared.configuration.dataPlane.requestMilliseconds))
+            continuation.finish()
+        }
+        defer { timeout.cancel() }
+        shared.workers[0].post(.flush(filter) { continuation.yield($0) })
+        return await results.first { _ in true } ?? .failed
     }
 
     /// Applies reloaded settings.

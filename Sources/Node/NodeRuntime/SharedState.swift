@@ -30,6 +30,12 @@ package final class SharedState: Sendable {
     let connectionsMax: Atomic<Int>
     /// The cluster's setting, which may differ from this node's.
     let replicas: Atomic<Int>
+    private let published = Mutex<Topology?>(nil)
+    /// The topology that a node has last given to its workers.
+    package var topology: Topology? {
+        get { published.withLock { $0 } }
+        set { published.withLock { $0 = newValue } }
+    }
     /// After how many seconds of silence a client is disconnected; 0 is never.
     let idleTimeoutSeconds: Atomic<Int>
     /// When the control loop last ran, for `/livez`.
@@ -330,6 +336,8 @@ final class WorkerPort: Sendable {
         case topology(Topology)
         case complete([CompletionMessage])
         case resetCounters(tenant: UInt32)
+        /// An operator's flush by prefix; see `DataPlane.flush`.
+        case flush(FlushFilter, finish: @Sendable (PrefixFlushResult) -> Void)
         /// No new clients; open connections close when they are idle.
         case drainClients
         /// Post `confirmed` once no reply from before this message is still to be sent.

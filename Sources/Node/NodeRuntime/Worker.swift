@@ -367,6 +367,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
                 let completion = Turn.Completion(origin: completion.origin, reply: completion.reply)
                 plane.pointee.complete(completion, &turn.pointee)
             }
+        case .flush(let filter, let finish): plane.pointee.flush(filter, &turn.pointee, finish: finish)
         case .resetCounters(let tenant):
             plane.pointee.resetCounters(tenant: tenant)
             port.counters.store(tenants: plane.pointee.tenantCounters)

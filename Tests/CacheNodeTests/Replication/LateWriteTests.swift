@@ -120,6 +120,14 @@ import Testing
         #expect(rig.coordinator.plane.counters.abandonedWrites == 2)
     }
 
+    @Test(arguments: [("k", false), ("other", true)])
+    func `a flush by prefix stops them only if their key matches`(prefix: String, isStored: Bool) throws {
+        let rig = Rig(isForwarded: true, version: .fifth)
+        let client = rig.connect()
+        #expect(rig.primary.flush(FlushFilter(prefixes: [prefix])) == .done)
+        #expect(try rig.resume(client, Self.set) == (isStored ? "STORED\r\n" : Self.error))
+    }
+
     @Test func `a delayed flush that came due meanwhile stops them`() throws {
         let rig = Rig(isForwarded: false)
         #expect(rig.ask("flush_all 2\r\n") == "OK\r\n")

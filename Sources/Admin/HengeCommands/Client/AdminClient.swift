@@ -100,6 +100,14 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/flush", Change(tenant: tenant), milliseconds: Self.valueMilliseconds)
     }
 
+    func flush(_ request: PrefixFlushRequest) async throws(CommandError) -> Done {
+        try await ask("POST", "/v1/flush/prefix", request, milliseconds: Self.valueMilliseconds)
+    }
+
+    func preview(_ request: PrefixFlushRequest) async throws(CommandError) -> Preview {
+        try await ask("POST", "/v1/flush/estimate", request)
+    }
+
     func overview() async throws(CommandError) -> OverviewReport {
         try await get("/v1/overview")
     }
@@ -268,7 +276,9 @@ struct AdminClient: Sendable {
     private func failure(_ reply: HTTPClient.Reply, to request: HTTPClient.Request) -> CommandError {
         if let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(reply.body)) {
             if problem.isUnknownRoute { return unknownRoute(request) }
-            return CommandError([401, 403, 409].contains(reply.status) ? .refused : .failed, problem.detail)
+            var error = CommandError([401, 403, 409].contains(reply.status) ? .refused : .failed, problem.detail)
+            error.check = problem.check
+            return error
         }
         guard reply.status == 413, let size = request.body.map({ Readable.count($0.count) }) else {
             return CommandError(

@@ -56,6 +56,7 @@ enum Metrics {
         page.addExporterMetrics(facts, unixSeconds: SystemClock.read().unixSeconds)
         let counters = shared.shardCounters()
         cluster(snapshot, facts, counters, shared.encryptionMetrics, &page)
+        flushes(rules: shared.shards?.flushRuleCount() ?? 0, counters, &page)
         upgrade(snapshot.upgrade, &page)
         aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)

@@ -300,6 +300,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             linkTable.adopt(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
+            shared.topology = topology
             shared.replication.post(.topology(topology))
         case .buildRing(let order): ringQueue.async { [shared] in shared.control.post(.ringBuilt(order.build())) }
         case .command(let command): shared.replication.post(.command(command))

@@ -22,7 +22,7 @@ struct PrimarySide: ~Copyable {
     /// The read permits that this node has granted.
     private(set) var readers: ReaderWatch
     private var lastFlushes: LastFlushes
-    /// When a client last had a whole slice flushed here.
+    /// When a client last had a whole slice flushed here, with or without its sessions.
     private(set) var flushRequestedAt = Instant(nanoseconds: 0)
     var resyncs: ResyncServer
 
@@ -213,7 +213,9 @@ struct PrimarySide: ~Copyable {
             guard core.capabilities.flushesByPrefix, !isCongested else { return false }
         }
         turn.usedLease = true
-        if flush.exptime == 0, flush.tenant == nil, flush.filter == nil { flushRequestedAt = turn.now.instant }
+        if flush.exptime == 0, flush.tenant == nil, flush.filter?.sparesOnlySessions ?? true {
+            flushRequestedAt = turn.now.instant
+        }
         return true
     }
 

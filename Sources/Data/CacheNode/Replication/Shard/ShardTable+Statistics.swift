@@ -62,6 +62,13 @@ extension ShardTable {
         step(index(of: slice)) { $0.core.store.sample(slice: slice, limit: limit, now: now, visit) }
     }
 
+    /// The most rules of flushes by prefix that a slice has.
+    package func flushRuleCount() -> Int {
+        var count = 0
+        withEach { count = max(count, $0.store.flushRules.longestCount) }
+        return count
+    }
+
     /// The counts of cache-aside by configured prefix; empty while it is off.
     package func cacheAsideCounts() -> [String: CacheAsideCounts] { sum { $0.features.cacheAside.counts } }
 

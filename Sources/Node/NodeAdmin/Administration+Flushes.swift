@@ -1,0 +1,73 @@
+package import AdminServer
+import CacheNode
+import CacheStore
+import ClusterControl
+import ClusterCore
+import NodeRuntime
+import Settings
+
+// Flushes by prefix.
+
+extension Administration {
+    private static let awaitsUpgrade = """
+        a flush by prefix needs cluster version \(ClusterVersion.fifth): upgrade all nodes and gateways, then run \
+        'henge upgrade finalize'
+        """
+
+    package func flush(_ request: PrefixFlushRequest) async throws(AdministrationError) {
+        try await checkService(tenant: request.tenant)
+        guard let filter = filter(of: request) else { throw .refused(check: "version", detail: Self.awaitsUpgrade) }
+        switch await node.flush(filter) {
+        case .done: return
+        case .awaitsUpgrade: throw .refused(check: "version", detail: Self.awaitsUpgrade)
+        case .awaitsSweep:
+            throw .refused(
+                check: PrefixFlushRequest.awaitsSweep,
+                detail: """
+                    \(FlushRules.admittedMax) earlier flushes are still being swept, so some of the items remain; \
+                    send the request again
+                    """
+            )
+        case .failed:
+            throw .unavailable("some slices could not be flushed: check 'henge status', and flush again")
+        }
+    }
+
+    package func preview(_ request: PrefixFlushRequest) async throws(AdministrationError) -> Preview {
+        try await checkService(tenant: request.tenant)
+        guard let filter = filter(of: request) else {
+            return Preview(refusal: Self.awaitsUpgrade, command: request.command)
+        }
+        let estimate = node.shared.shards.flatMap { FlushEstimate(filter, in: $0, now: node.shared.now) }
+        let scope = request.tenant == nil && !tenants.isEmpty ? "in all tenants" : "on all nodes"
+        let lines: [Preview.Line] = [
+            .init("loses", "\(request.items), \(scope)"),
+            .init(
+                "items",
+                estimate.map(Self.text) ?? "unknown, because \(nodeSettings.name) is the primary of no slice"
+            ),
+            .init("after", "reads of these keys miss until clients have stored them again"),
+        ]
+        return Preview(lines: lines, command: request.command, confirmation: request.tenant ?? nodeSettings.clusterName)
+    }
+
+    /// Nil below cluster version 5.
+    private func filter(of request: PrefixFlushRequest) -> FlushFilter? {
+        guard let topology = node.shared.topology, topology.clusterVersion >= .fifth else { return nil }
+        return FlushFilter(
+            prefixes: request.prefixes,
+            except: request.except,
+            sparing: request.exceptSessions ? topology.sessions : .empty,
+            tenant: request.tenant.map(StoredKey.number(ofTenant:))
+        )
+    }
+
+    private static func text(_ estimate: FlushEstimate) -> String {
+        func count(_ number: Double) -> String { Readable.count(Int(number.rounded())) }
+        let all = count(estimate.inMemory + estimate.onDisk)
+        guard let total = estimate.total else { return "up to \(all); all are on disk, where the sample sees no keys" }
+        let text = "about \(count(total)) of \(all), by a sample"
+        return estimate.onDisk == 0
+            ? text : text + " of the keys in memory; \(count(estimate.onDisk)) items are on disk"
+    }
+}
