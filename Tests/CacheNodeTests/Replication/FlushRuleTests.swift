@@ -126,7 +126,11 @@ import Testing
         #expect(ruleCount(cluster, 0) == 1)
         sweep(cluster, 0)
         #expect(ruleCount(cluster, 0) == 0)
-        for _ in 0..<30 where !cluster.recordProposals() { try cluster.pullOnce() }
+        // The comparison that follows a resync would remove the items too, but the replica may take over before it.
+        for _ in 0..<30 where !cluster.isInSync(1) {
+            try cluster.pullOnce()
+            _ = cluster.recordProposals()
+        }
         #expect(cluster.isInSync(1))
         #expect(cluster.content(1).isEmpty == isOn)
     }

@@ -69,6 +69,7 @@ struct Flush: ContextCommand {
                 }
                 guard error.check == PrefixFlushRequest.awaitsSweep else { throw error }
                 if !exchange(&isWaiting, with: true) { context.complain("waiting until earlier flushes are swept\n") }
+                try await Task.sleep(for: .milliseconds(100))
             }
         }
     }

@@ -50,8 +50,8 @@ extension ReplicationControl {
             NodeRules(.without(\.prefixFlushesSupersedeWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 clients=40 keys=200 timeout=100; run 300; cut n4 n1; run 50; stopWrites; run 150; pause n4; heal; "
-                + "run 1500; flushPrefix r; run 300; resume n4; settle 20000; run 1000"
+                "nodes=3 clients=40 keys=200 timeout=100; pause n1; run 20; stopWrites; run 200; flushPrefix r; run 50; "
+                + "resume n1; run 700"
         ),
     ]
 }
