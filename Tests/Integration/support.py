@@ -10,7 +10,7 @@ from typing import Callable
 import skips
 from harness import load
 from harness.checker import Checker
-from harness.cluster_watch import ClusterWatch, quarantines
+from harness.cluster_watch import ClusterWatch, outage_flushes, quarantines
 from harness.network import NamespacesRefused, Network, NetworkCluster
 from harness.nodes import Cluster
 
@@ -102,8 +102,8 @@ class ClusterTest(unittest.TestCase):
             )
 
     def assert_calm(self, cluster: Cluster, watch: ClusterWatch) -> None:
-        """No node was ever quarantined, and no vote has moved during the watch."""
-        self.assertEqual(quarantines(cluster), [])
+        """No node was ever quarantined, no outage has flushed the items, and no vote has moved during the watch."""
+        self.assertEqual(quarantines(cluster) + outage_flushes(cluster), [])
         self.assertEqual(watch.voter_changes(), 0, "changes of the voters")
 
     def serve(self, *arguments: str, timeout: float = 15.0) -> subprocess.CompletedProcess[str]:

@@ -96,6 +96,22 @@ class ObserveTest(CacheAsideTest):
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     @support.long
+    def test_status_warns_of_the_exceptions_that_match_no_traffic_on_any_node(self) -> None:
+        cluster = start(self.cluster(2, start=False), prefixes=["*"], **{"except": ["lock", "session:"]})
+        client, _ = self.clients(cluster)
+
+        def warnings() -> list[str]:
+            statuses = (cluster.status(node.name, timeout=30) for node in cluster.nodes)
+            return [text for status in statuses for text in status.get("warnings", []) if "has matched" in text]
+
+        self.assertIsNone(client.get(" ".join(["lock"] * 200)))
+        nodes.poll("a warning on both nodes", time.monotonic() + 180, lambda: len(warnings()) == 2, 1)
+        for text in warnings():
+            self.assertIn("the cache-aside exception 'session:':", text)
+        self.assertIsNone(client.get(" ".join(new_key("session:") for _ in range(50))))
+        self.assertEqual(warnings(), [])
+
+    @support.long
     def test_status_warns_of_the_prefixes_that_match_no_traffic_on_any_node(self) -> None:
         # The keys of "menu:top" are protected and so not observed, which is no reason to warn.
         observed = ["footer", "wrong:", "menu:top"]

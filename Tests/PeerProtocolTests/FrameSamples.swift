@@ -71,6 +71,15 @@ enum FrameSamples {
         return report
     }
 
+    static func outageAnswer(_ random: inout Xoshiro256) -> OutageAnswer {
+        var answer = OutageAnswer(askedAt: Instant(nanoseconds: random.next()))
+        (answer.branch, answer.flushNumber) = (random.next(), UInt32(truncatingIfNeeded: random.next()))
+        answer.unservedMilliseconds = Bool.random(using: &random) ? nil : random.next() >> 20
+        (answer.isWaiting, answer.hasLostMemory) = (Bool.random(using: &random), Bool.random(using: &random))
+        (answer.unixMilliseconds, answer.refusedWrites) = (random.next() >> 20, random.next())
+        return answer
+    }
+
     static func keyRing(_ random: inout Xoshiro256) -> KeyRing {
         var ring = KeyRing(ClusterKey(using: &random))
         let old = ring.active
@@ -112,6 +121,8 @@ enum FrameSamples {
             ),
             .healthProbe(HealthProbe(number: random.next(), isFullSize: false, isEcho: true, pausedMilliseconds: 7)),
             .health(health),
+            .outageQuery(askedAt: Instant(nanoseconds: random.next())),
+            .outageAnswer(outageAnswer(&random)),
             .readRequest(
                 ReadRequest(
                     askedAt: Bool.random(using: &random) ? nil : Instant(nanoseconds: random.next() | 1),

@@ -33,8 +33,17 @@ def covered_seconds(intervals: Iterable[tuple[float, float]]) -> float:
 
 def quarantines(cluster: Cluster) -> list[str]:
     """The log lines in which any node reports a quarantine. Unlike a counter, they outlast a restart."""
+    return _log_lines(cluster, "a sick node was quarantined")
+
+
+def outage_flushes(cluster: Cluster) -> list[str]:
+    """The same for a flush after an outage."""
+    return _log_lines(cluster, "all items but sessions were flushed")
+
+
+def _log_lines(cluster: Cluster, text: str) -> list[str]:
     logs = [node.log.read_text(errors="replace") for node in cluster.nodes if node.log.exists()]
-    return [line for log in logs for line in log.splitlines() if "a sick node was quarantined" in line]
+    return [line for log in logs for line in log.splitlines() if text in line]
 
 
 class ClusterWatch:

@@ -152,7 +152,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     let started: Instant
     private(set) var present: Instant
     /// Until when a quorum has granted this process a lease, in any generation.
-    private(set) var quorumUntil = Instant(nanoseconds: 0)
+    package private(set) var quorumUntil = Instant(nanoseconds: 0)
     /// For how long this log's nodes had been serving at some instant; nil if they are not known to have served.
     var serving: (milliseconds: UInt64, at: Instant)?
     var forks: ForkDetector
@@ -648,7 +648,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         switch entry {
         case .end(let nodeGeneration, isOver: false, _): leaderState?.watch.noteCommitted(nodeGeneration, now: now)
         case .over(let nodeGeneration): leaderState?.watch.forget(nodeGeneration)
-        case .quarantine: news.concernsGenerations = true
+        case .quarantine, .outage: news.concernsGenerations = true
         default: break
         }
     }

@@ -69,6 +69,8 @@ package enum MembershipEvent: Hashable, Sendable {
     case impairment(Kind, name: String, evidence: String?)
     /// Absent members have left the ring, and the others must evict about that share of the items to copy their slices.
     case evicting(absent: String, percent: Int)
+    /// The cluster serves again after an outage, with or without its items.
+    case outageEnded(isFlushed: Bool, summary: String)
 }
 
 extension MembershipEvent {
@@ -104,6 +106,8 @@ extension MembershipEvent {
         case relayed
         case relayEnded = "relay-ended"
         case evicting
+        case outageFlushed = "outage-flushed"
+        case outageKept = "outage-kept"
     }
 
     package var kind: Kind {
@@ -133,6 +137,7 @@ extension MembershipEvent {
         case .drainEnded: .drainEnded
         case .impairment(let kind, _, _): kind
         case .evicting: .evicting
+        case .outageEnded(let isFlushed, _): isFlushed ? .outageFlushed : .outageKept
         }
     }
 }

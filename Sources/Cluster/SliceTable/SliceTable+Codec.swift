@@ -45,6 +45,7 @@ extension SliceTable {
             buffer.append(UInt8(inSync.count))
             for replica in inSync { buffer.appendInteger(replica) }
         }
+        if hasOutages { outages.append(to: &buffer) }
         for quarantine in quarantines { quarantine.append(to: &buffer) }
     }
 
@@ -73,6 +74,7 @@ extension SliceTable {
             }
             return row
         }
+        if hasOutages { outages = try OutageHistory(&reader) }
         while reader.remaining > 0, quarantines.count < quarantinesMax { quarantines.append(try Quarantine(&reader)) }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }

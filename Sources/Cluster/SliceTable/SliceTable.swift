@@ -29,6 +29,7 @@ package struct SliceTable: Hashable, Sendable {
     package private(set) var profile: ClusterProfile?
     /// The quarantines of this branch, at most one for each node, in the order of their last changes.
     package internal(set) var quarantines: [Quarantine] = []
+    package internal(set) var outages = OutageHistory()
     /// The sum of the rows' digests.
     private var rowsDigest: UInt64 = 0
     /// For each slot, the number of rows that name it as the previous primary; no entry for none.
@@ -92,6 +93,9 @@ package struct SliceTable: Hashable, Sendable {
             KeyHash.mix(KeyHash.mix(digest ^ node.id.low &+ node.generation) &+ node.endedGeneration)
         }
     }
+
+    /// Whether the cluster version allows `outages`.
+    var hasOutages: Bool { profile?.version ?? .first >= .fifth }
 
     /// The cluster's id; nil without a log. At cluster version 1 it is derived from the bootstrap.
     package var clusterID: UInt64? { profile?.id ?? branches.all.first?.branchID }
@@ -266,6 +270,7 @@ package struct SliceTable: Hashable, Sendable {
         case .resume(let nodeGeneration, let last): resume(nodeGeneration, after: last, at: index, changed: &changed)
         case .configure(let profile): adopt(profile)
         case .quarantine(let new): record(new)
+        case .outage(let outage): if hasOutages { outages.record(outage, at: index) }
         case .abandon(let nodeGeneration):
             if isQuarantined(nodeGeneration.node) { stopWaiting(for: nodeGeneration, at: index, changed: &changed) }
         }

@@ -122,6 +122,7 @@ extension TableEntry {
         case configure
         case quarantine
         case abandon
+        case outage
     }
 
     private var kind: Kind {
@@ -143,6 +144,7 @@ extension TableEntry {
         case .configure: .configure
         case .quarantine: .quarantine
         case .abandon: .abandon
+        case .outage: .outage
         }
     }
 
@@ -173,6 +175,7 @@ extension TableEntry {
             buffer.appendInteger(last)
         case .configure(let profile): profile.append(to: &buffer)
         case .quarantine(let quarantine): quarantine.append(to: &buffer)
+        case .outage(let outage): outage.append(to: &buffer)
         }
     }
 
@@ -207,6 +210,7 @@ extension TableEntry {
             case .configure: result.append(.configure(try ClusterProfile(&reader)))
             case .quarantine: result.append(.quarantine(try Quarantine(&reader)))
             case .abandon: result.append(.abandon(try reader.nodeGeneration()))
+            case .outage: result.append(.outage(try Outage(&reader)))
             }
         }
         return result

@@ -31,6 +31,8 @@ package enum TableEntry: Hashable, Sendable {
     case quarantine(Quarantine)
     /// No slice waits any longer for the next generation of a quarantined node. From cluster version 4 on.
     case abandon(NodeGeneration)
+    /// Records the end of an outage, which may flush all items but sessions. From cluster version 5 on.
+    case outage(Outage)
 }
 
 /// A change proposed by the primary of slices, or by the previous primary before it releases them.

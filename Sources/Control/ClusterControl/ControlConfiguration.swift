@@ -48,6 +48,8 @@ package struct ControlConfiguration: Sendable {
     package var workers = 1
     /// The largest item that this node can store; 0 if it stores none.
     package var itemBytesMax = 0
+    /// Whether the node has a disk tier, whose items outlast a crash.
+    package var hasDiskTier = false
     /// How often deadlines are looked at while nothing changes; otherwise see `ClusterPace`.
     package var quietTickMilliseconds: UInt64 = 60
     /// An event-loop iteration that is this late counts as a pause of the process.

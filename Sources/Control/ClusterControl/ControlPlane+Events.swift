@@ -128,6 +128,10 @@ extension ControlPlane {
         case .health(let report):
             let sender = peers[index].nodeGeneration.node
             peers.health.board.note(report, from: sender, now: call.now.instant)
+        case .outageQuery(let askedAt):
+            call.turn.send(.outageAnswer(recovery.review.answer(askedAt: askedAt, reviewView)), to: peer)
+        case .outageAnswer(let answer):
+            recovery.review.receive(answer, from: peers[index].nodeGeneration.node, reviewView)
         case .keyRing(let ring): receive(ring, from: peer, &call)
         case .doctorCheck(let number, let round):
             answerDoctorCheck(number, round, from: peer, link: link, &call)
@@ -137,6 +141,7 @@ extension ControlPlane {
         case .question(let id, let target): call.effects.append(.question(id: id, target: target, from: peer))
         case .answer(let id, let answer): requests.receive(id, answer, from: peer)
         }
+        advanceReview(&call)
         publishIfDue(&call)
     }
 }

@@ -27,6 +27,6 @@ extension ControlPlane {
         guard permit.askedAt <= call.now.instant, let primary = log.table.slot(of: peers[index].nodeGeneration) else {
             return
         }
-        call.send(.readPermit(permit, from: primary))
+        if !recovery.review.withholdsService(now: call.now.instant) { call.send(.readPermit(permit, from: primary)) }
     }
 }

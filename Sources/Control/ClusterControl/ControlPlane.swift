@@ -109,7 +109,7 @@ package struct ControlPlane: ~Copyable {
             now: now
         )
         lifecycle = NodeLifecycle(configuration)
-        recovery = RecoveryState(memory: memory)
+        recovery = RecoveryState(memory: memory, configuration: configuration)
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
         var local = LocalLog(
             nodeGeneration: nodeGeneration,
@@ -262,6 +262,7 @@ package struct ControlPlane: ~Copyable {
         }
         advanceHealth(&call)
         advanceLog(&call)
+        advanceReview(&call)
         publishIfDue(&call)
     }
 
@@ -371,8 +372,16 @@ package struct ControlPlane: ~Copyable {
 
     mutating func refreshLease(_ call: inout ControlCall) {
         let wasValid = leaseUntil > call.now.instant
-        let isServing = lifecycle.mayServe
-        var until = isServing ? localLog.leaseUntil : Instant(nanoseconds: 0)
+        let (isServing, policy) = (lifecycle.mayServe, profiles.settings.afterOutage)
+        let failover = clusterVersion >= .fifth ? failoverMillisecondsMax : nil
+        recovery.review.note(
+            quorumUntil: log.quorumUntil,
+            failoverMilliseconds: failover,
+            policy: policy,
+            now: call.now
+        )
+        let isWithheld = recovery.review.withholdsService(now: call.now.instant)
+        var until = isServing && !isWithheld ? localLog.leaseUntil : Instant(nanoseconds: 0)
         if configuration.replication.rules.leaseAwaitsShards {
             let action = replication.checkLease(isGranted: until > call.now.instant, isPublished: wasValid)
             if case .confirm(let number) = action { call.send(.confirm(number)) }

@@ -135,6 +135,8 @@ package final class Administration: NodeAdministration {
         }
         var warnings = condition.map { $0.impairmentWarnings + $0.differenceWarnings + self.warnings(of: $0) } ?? []
         if condition?.seeking != nil, let text = refusals() { warnings.append(text) }
+        status.lastOutage = snapshot?.lastOutage.flatMap { OutageReport($0, now: node.shared.now) }
+        if let outage = status.lastOutage, outage.needsFlush(node.shared) { warnings.append(outage.summary) }
         if !warnings.isEmpty { status.warnings = warnings }
         return status
     }

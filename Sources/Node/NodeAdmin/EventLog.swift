@@ -202,6 +202,12 @@ package final class EventLog: Sendable {
             // Quarantines and relays are logged where they take effect.
             guard kind == .sick, let evidence else { break }
             logger.warning("\(name) is sick", metadata: ["member": "\(name)", "evidence": "\(evidence)"])
+        case .outageEnded(let isFlushed, let summary):
+            logger.log(
+                level: isFlushed ? .warning : .notice,
+                "an outage has ended",
+                metadata: ["outcome": "\(summary)"]
+            )
         case .evicting(let absent, let percent):
             logger.warning(
                 "re-replication evicts items, because the remaining nodes lack the room",

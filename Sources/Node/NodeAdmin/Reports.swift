@@ -139,6 +139,7 @@ extension EventReport {
             member = name
             detail = "task \(task): \(result)"
         case .impairment(_, let name, let evidence): (member, detail) = (name, evidence)
+        case .outageEnded(_, let summary): detail = summary
         case .evicting(let absent, let percent):
             detail = "re-replicating the slices of \(absent) evicts about \(percent)% of the items"
         case .braked(let lost, let ringSize):

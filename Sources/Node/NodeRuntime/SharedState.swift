@@ -138,6 +138,13 @@ package final class SharedState: Sendable {
     /// How long the requests of all workers' clients have taken.
     var latencies: Latencies { workers.reduce(into: Latencies()) { $0.add($1.counters.loadLatencies()) } }
 
+    /// The writes that have failed here, and at the gateways that report to this node.
+    var refusedWriteCount: UInt64 {
+        let own = latencies
+        return own.errors(of: .localWrite) &+ own.errors(of: .forwardedWrite)
+            &+ gateways.statistics.latencies.writes.errors
+    }
+
     package var falseMissCount: UInt64 { workers.reduce(0) { $0 + $1.counters.loadBuffers().falseMisses.total } }
 
     /// The sum of a counter over all threads.

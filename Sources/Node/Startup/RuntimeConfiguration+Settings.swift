@@ -37,6 +37,7 @@ extension RuntimeConfiguration {
         control.replication.growChangedKeys(memoryBytes: settings.memoryBytes)
         control.workers = settings.workers
         control.itemBytesMax = settings.isWitness ? 0 : settings.itemBytesMax
+        control.hasDiskTier = settings.disk.file != nil
         control.usesDatagrams = settings.gossip != .tcp
         var dataPlane = DataPlaneConfiguration()
         dataPlane.itemBytesMax = settings.itemBytesMax

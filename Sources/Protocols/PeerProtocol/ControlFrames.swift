@@ -28,6 +28,9 @@ package enum ControlMessage: Hashable, Sendable {
     case answer(id: UInt64, PeerAnswer)
     case healthProbe(HealthProbe)
     case health(SicknessReport)
+    /// Asks when the cluster last served. The time is by the sender's clock.
+    case outageQuery(askedAt: Instant)
+    case outageAnswer(OutageAnswer)
 }
 
 /// What an admin port answered.
@@ -374,6 +377,8 @@ extension ControlMessage {
         case .readPermit(let permit): permit.appendFields(to: &buffer)
         case .healthProbe(let probe): probe.appendFields(to: &buffer)
         case .health(let report): report.appendFields(to: &buffer)
+        case .outageQuery(let askedAt): buffer.appendInteger(askedAt.nanoseconds)
+        case .outageAnswer(let answer): answer.appendFields(to: &buffer)
         case .question(let id, _): buffer.appendInteger(id)
         case .answer(let id, let answer):
             buffer.appendInteger(id)
@@ -400,7 +405,7 @@ extension ControlMessage {
             buffer.appendShortText(reply.settings)
             buffer.appendInteger(UInt32(reply.allSettings.utf8.count))
             buffer.append(reply.allSettings)
-        case .stopping, .order, .doctorCheck, .readRequest, .readPermit: break
+        case .stopping, .order, .doctorCheck, .readRequest, .readPermit, .outageQuery, .outageAnswer: break
         }
     }
 
@@ -431,6 +436,8 @@ extension ControlMessage {
         case .readPermit: self = .readPermit(try ReadPermit(&fields))
         case .healthProbe: self = .healthProbe(try HealthProbe(&fields, padding: &reader))
         case .health: self = .health(try SicknessReport(&fields, list: &reader))
+        case .outageQuery: self = .outageQuery(askedAt: Instant(nanoseconds: try fields.integer()))
+        case .outageAnswer: self = .outageAnswer(try OutageAnswer(&fields))
         case .question:
             let id = try fields.integer(UInt64.self)
             guard let target = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }
@@ -460,6 +467,8 @@ extension ControlMessage {
         case .readPermit: .readPermit
         case .healthProbe: .healthProbe
         case .health: .health
+        case .outageQuery: .outageQuery
+        case .outageAnswer: .outageAnswer
         case .question: .question
         case .answer: .answer
         }

@@ -66,6 +66,9 @@ public enum Frame {
         case healthProbe = 46
         case health = 47
         case repair = 51
+        /// From cluster version 5 on.
+        case outageQuery = 60
+        case outageAnswer = 61
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.

@@ -102,6 +102,7 @@ package final class World {
     /// The `store.reserve` of all machines.
     var reservations = Reservations()
     var losses = Losses()
+    var outageFlushes = OutageFlushes()
     var removals = LateRemovals()
     var monitor = Monitor()
     var faults = FaultScope()
@@ -592,7 +593,9 @@ package final class World {
         case .publish(let topology):
             adopt(topology, process, thread)
             for index in 1..<process.threads.count { post(.topology(topology), to: index, of: process) }
-        case .command(let command): post(.command(command), to: process.replicationThread.index, of: process)
+        case .command(let command):
+            if case .flush(let rule) = command, process.node.isMember { checkOutageFlush(rule, at: process) }
+            post(.command(command), to: process.replicationThread.index, of: process)
         case .buildRing(let order):
             let result = rings[order] ?? order.build()
             rings[order] = result

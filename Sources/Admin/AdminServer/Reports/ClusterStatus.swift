@@ -38,6 +38,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     package var warnings: [String]?
     /// The members whose own cluster-wide settings are not those that the cluster has adopted; nil if there are none.
     package var membersWithOtherSettings: [String]?
+    /// Nil unless an outage has ended within the last hour.
+    package var lastOutage: OutageReport?
 
     package init(
         cluster: String,

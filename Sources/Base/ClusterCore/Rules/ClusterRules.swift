@@ -114,6 +114,20 @@ package struct ClusterRules: RuleSet {
     package var comparesFlappingNodes = true
     /// The drain of a node that cannot follow the log is refused.
     package var refusesStuckDrains = true
+    /// The policy can flush the items after an outage.
+    package var flushesAfterOutages = true
+    /// After an outage, a node serves nothing until it has applied the decision.
+    package var serviceAwaitsOutageReview = true
+    /// That flush spares sessions.
+    package var outageFlushSparesSessions = true
+    /// A loss of the quorum that is no longer than a failover is no outage.
+    package var ignoresShortOutages = true
+    /// Absent members count as having lost their memory if another has returned empty.
+    package var countsAbsentMembersAsLost = true
+    /// They do not count otherwise.
+    package var absenceAloneFlushesNothing = true
+    /// A member that returns with a saved store or a disk tier has not lost its memory.
+    package var keptStoresCountAsMemory = true
 
     package init() {}
 }

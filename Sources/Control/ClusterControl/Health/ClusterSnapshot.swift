@@ -1,7 +1,7 @@
 package import ClusterCore
 package import Membership
 package import PeerProtocol
-import SliceTable
+package import SliceTable
 
 /// What `status` shows of one member.
 package struct MemberView: Sendable {
@@ -60,6 +60,7 @@ package struct ClusterSnapshot: Sendable {
     package var fenceDelayMilliseconds: UInt64
     package var cacheAside: CacheAsideSettings
     package var settingsDifferences: [(name: String, settings: ClusterSettings)]
+    package var lastOutage: Outage?
     package var isSafe: Bool
     package var hasLease: Bool
     /// The names of the members that keep the cluster log; their ids where they have none.
@@ -86,18 +87,4 @@ package struct ClusterSnapshot: Sendable {
     package var journal: MembershipJournal
     /// Nil where the cluster has no key.
     package var keyRing: KeyRingView?
-}
-
-/// Where a key lives.
-package struct KeyPlacement: Sendable {
-    package var hash: UInt64
-    package var slice: Int
-    package var epoch: UInt32
-    /// Names; the primary is nil while there is none.
-    package var primary: String?
-    package var successors: [String]
-    /// Replicas that have every acknowledged write, the primary's own included.
-    package var inSync: Int
-    /// The desired owners that are not in sync yet.
-    package var resyncing: [String]
 }

@@ -11,25 +11,7 @@ import SliceTable
 
 extension ControlPlane {
     /// Where a key lives, as far as this node knows. `key` is as nodes know it (`StoredKey`).
-    package func placement(of key: [UInt8]) -> KeyPlacement {
-        let hash = KeyHash.hash(key)
-        let slice = Slice.index(of: hash)
-        let row = log.table[slice]
-        let primary = publisher.primaries[slice]
-        let others = row.inSync.compactMap { peers.number(of: log.table.nodeGeneration(in: $0)) }.filter {
-            $0 != primary
-        }
-        return KeyPlacement(
-            hash: hash,
-            slice: slice,
-            epoch: row.epoch,
-            primary: primary == .none ? nil : peers[primary].name,
-            successors: others.map { peers[$0].name },
-            inSync: row.inSync.count,
-            resyncing: ring.owners(of: slice).filter { $0 != .none && $0 != primary && !others.contains($0) }
-                .map { peers[$0].name }
-        )
-    }
+    package func placement(of key: [UInt8]) -> KeyPlacement { KeyPlacement(key, log.table, publisher, peers, ring) }
 
     /// The members, sorted by name.
     package mutating func memberViews(_ now: Now) -> [MemberView] {
@@ -106,6 +88,7 @@ extension ControlPlane {
             fenceDelayMilliseconds: profiles.settings.fenceDelayMilliseconds,
             cacheAside: profiles.settings.cacheAside,
             settingsDifferences: settingsDifferences,
+            lastOutage: log.table.outages.last,
             isSafe: isSafe,
             hasLease: leaseUntil > now.instant,
             voters: log.appliedVoters.all.map { name(of: $0) }.sorted(),

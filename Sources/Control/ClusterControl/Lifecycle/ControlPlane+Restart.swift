@@ -70,6 +70,7 @@ extension ControlPlane {
     /// The shards continue from a checkpoint. Call it before any event.
     package mutating func inherit(_ store: KeptStore) {
         recovery.keptStore = store
+        recovery.review.inherit(store.origin)
         resumeClock(from: store.origin)
         // Recovered items may be stale, so the node must not resume its slices with them.
         if !store.origin.isRecovered { localLog.log.predecessor = store.origin.nodeGeneration }
@@ -112,6 +113,7 @@ extension ControlPlane {
         case .discard(let reason):
             call.effects.append(.log(.keptItemsDiscarded(reason: reason)))
             call.send(.forgetSlices)
+            recovery.review.noteDiscardedStore()
             return true
         }
     }

@@ -45,6 +45,7 @@ extension ControlPlane {
         case .leave(let logSwitch): leave(logSwitch, &call)
         case .recover: recover(&call)
         case .confirmed(let requests):
+            if recovery.review.withholdsService(now: call.now.instant) { return }
             call.send(.readRoundsConfirmed(requests.map { ReadRound(firstSlice: $0.owner, number: $0.number) }))
         case .weigh(let other, let shared):
             call.send(.ask(.written(after: shared, weighedAgainst: other), logNumber: localLog.number))
@@ -184,6 +185,8 @@ extension ControlPlane {
         // Until a return from another branch has ended this generation, the table may name it as a primary. The shards have
         // discarded their items, and would resync the replicas to nothing. They get the table with the next generation.
         let hasVoidRoles = log.arrival?.emptied != nil && table.slot(of: peers.own.nodeGeneration) != nil
+        if let rule = recovery.review.takeFlush(table) { call.send(.flush(rule)) }
+        if let event = recovery.review.takeEvent(table, now: call.now) { note(event, &call) }
         if !hasVoidRoles { sendTable(slices: changed, &call) }
         var slices = changed ?? Array(0..<Slice.count)
         localLog.removeDecidedProposals(among: slices, now: call.now.instant)

@@ -141,6 +141,7 @@ extension ControlPlane {
     /// The quorum is lost for good, and what the lost voters had committed is unknown: no item here can be trusted.
     mutating func recover(_ call: inout ControlCall) {
         count(.recovered, &call)
+        recovery.review.skip(now: call.now.instant)
         call.send(.forgetSlices)
         if log.appliedIndex > 0 { replaceLog(log.recovered(), nil, &call) } else { bootstrap(&call) }
     }

@@ -28,8 +28,10 @@ struct RecoveryState: Sendable {
     private var forcedAt: Instant?
     /// Items of the previous process that wait for this node to join a log.
     var keptStore: KeptStore?
+    var review: OutageReview
 
-    init(memory: ClusterMemory) {
+    init(memory: ClusterMemory, configuration: ControlConfiguration = ControlConfiguration()) {
+        review = OutageReview(configuration)
         self.memory = memory
         membersAtStart = memory.members ?? []
     }

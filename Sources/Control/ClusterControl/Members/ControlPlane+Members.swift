@@ -202,7 +202,7 @@ extension ControlPlane {
     private static let takeoverMilliseconds: UInt64 = 3000
 
     /// See `Topology.failoverMillisecondsMax`. Unless the policy is safe, a side without a quorum first forks the log.
-    private var failoverMillisecondsMax: UInt64 {
+    var failoverMillisecondsMax: UInt64 {
         log.longestFenceDelay(forMilliseconds: profiles.settings.fenceDelayMilliseconds) + Self.takeoverMilliseconds
             + (isSafe ? 0 : configuration.branchMilliseconds)
     }

@@ -14,6 +14,8 @@ import Synchronization
 final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     /// The minimum interval between log lines about refused logins.
     static let loginLogMilliseconds: UInt64 = 60_000
+    /// The minimum interval at which the control plane learns how many writes have failed.
+    private static let refusalCountMilliseconds: UInt64 = 250
 
     let loop: EventLoop
     private(set) var hello: Hello
@@ -40,6 +42,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private var end = NodeEnd.stopped
     private var pause: ClientPause
     private var descriptors: DescriptorBudget
+    private var nextRefusalCount = Instant(nanoseconds: 0)
 
     init(
         loop: EventLoop,
@@ -140,6 +143,10 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         for resolution in resolver.drain() {
             let addresses = (try? resolution.result.get()) ?? []
             tell { $0.resolved(resolution.name, to: addresses, &$1) }
+        }
+        if nextRefusalCount <= loop.now.instant {
+            nextRefusalCount = loop.now.instant.advanced(byMilliseconds: Self.refusalCountMilliseconds)
+            plane.note(refusedWrites: shared.refusedWriteCount)
         }
         if plane.mayAdvance(to: loop.now.instant) { tell { $0.advance(&$1) } }
         if let relays = paths.advance(to: loop.now.instant) {

@@ -15,6 +15,7 @@ package enum Excuse: String, CaseIterable, Sendable {
     case sharedHash = "miss: the disk tier keeps only one of two keys with the same hash"
     case emptiedSlice = "miss: the key's slice started empty after more faults than replicas, or after a split"
     case lostLog = "miss: the cluster log was lost with the voters' directories"
+    case flushedAfterOutage = "miss: the item is no session, and the policy has flushed it after an outage"
     case missInSplit = "miss: both sides of a split were serving"
 
     // Requests that were not served.

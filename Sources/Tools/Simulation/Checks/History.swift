@@ -77,6 +77,8 @@ final class History {
     /// When the last split brain ended: 0 if there was none, and the maximum while it lasts.
     var splitUntil: UInt64 = 0
     private(set) var excuses = ExcuseCounts()
+    /// The last flush after an outage: when that outage began, when the flush was decided, and what it spares.
+    var outageFlush: (began: UInt64, decided: UInt64, sessions: SessionPrefixes)?
     /// Times at which the cluster was calm, in order.
     private var calmTimes: [UInt64] = []
     private var counter = 0
@@ -280,6 +282,11 @@ final class History {
         let all = writes[key] ?? []
         // One side of a split may have refused what the other had carried out.
         if write.isVoid { failOutsideSplit(write.invoked, "r\(key) shows write \(number), which was refused") }
+        if let flush = outageFlush, write.effectiveBy < flush.began, flush.decided < command.invoked,
+            !flush.sessions.matches("r\(key)")
+        {
+            failOutsideSplit(flush.began, "STALE: r\(key) shows write \(number) after an outage that has flushed it")
+        }
         if write.expiresAt != .max, write.acknowledged != .max, prolongedAt[key, default: 0] < write.invoked {
             // It was executed by its acknowledgement at the latest, so its time to live counts from there.
             let gone = write.expiresAt + (write.acknowledged - write.invoked) + tolerance

@@ -114,6 +114,7 @@ extension World {
         for process in runningMembers { watchTier(of: process) }
         watchSplit()
         let serving = runningMembers.filter(isServing)
+        if !serving.isEmpty { outageFlushes.servedAt = time }
         if let problem = intruder(among: serving) ?? mergedClusters() { fail(problem) }
         guard isSafe else { return }
         if let problem = secondCluster(among: serving) ?? outdatedProgram(among: serving) { fail(problem) }

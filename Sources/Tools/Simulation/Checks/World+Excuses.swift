@@ -60,6 +60,7 @@ extension World {
         let hash = hash(of: key)
         let slice = Slice.index(of: hash)
         if let excuse = losses.excuse(for: hash, storedAt: storedAt) { return excuse }
+        if storedAt <= outageFlushes.flushedAt, !sessions.matches(key) { return .flushedAfterOutage }
         if monitor.isLossAllowed, isEmptied(slice) { return .emptiedSlice }
         if let excuse = removals.excuse(for: hash, storedAt: storedAt) { return excuse }
         if sharesHashOnDisk(key) { return .sharedHash }

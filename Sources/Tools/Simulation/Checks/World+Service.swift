@@ -38,6 +38,7 @@ extension World {
     func excuseLostLog() {
         monitor.isLossAllowed = true
         monitor.isLogLost = true
+        history.outageFlush = nil
     }
 
     /// Enters the documented limit: until the cluster has settled, blank nodes may serve as a second cluster. The present

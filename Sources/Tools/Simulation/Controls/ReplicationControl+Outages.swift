@@ -59,5 +59,52 @@ extension ReplicationControl {
             in: "nodes=3 clients=0; storeBatch 200; run 1000; crash n3; deleteBatch 300; run 1500; startAll; "
                 + "settle 60000; checkBatch"
         ),
+        ReplicationControl(
+            "flushesAfterOutages",
+            NodeRules(cluster: .without(\.flushesAfterOutages)),
+            breaks: .nothingStale,
+            in: "nodes=3 clients=0 sessions=true; outageRace lostMemory"
+        ),
+        // The flush then comes after service has resumed.
+        ReplicationControl(
+            "serviceAwaitsOutageReview",
+            NodeRules(cluster: .without(\.serviceAwaitsOutageReview)),
+            breaks: .noNeedlessFlush,
+            in: "nodes=3 clients=0 sessions=true; outageRace oneReturns"
+        ),
+        ReplicationControl(
+            "outageFlushSparesSessions",
+            NodeRules(cluster: .without(\.outageFlushSparesSessions)),
+            breaks: .survival,
+            in: "nodes=3 clients=0 sessions=true; outageRace lostMemory"
+        ),
+        ReplicationControl(
+            "ignoresShortOutages",
+            NodeRules(cluster: .without(\.ignoresShortOutages)),
+            breaks: .noNeedlessFlush,
+            in: "nodes=3 clients=0 sessions=true; outageRace blip"
+        ),
+        ReplicationControl(
+            "countsAbsentMembersAsLost",
+            NodeRules(cluster: .without(\.countsAbsentMembersAsLost)),
+            breaks: .nothingStale,
+            in: "nodes=3 clients=0 sessions=true; outageRace oneReturns"
+        ),
+        ReplicationControl(
+            "absenceAloneFlushesNothing",
+            NodeRules(cluster: .without(\.absenceAloneFlushesNothing)),
+            breaks: .noNeedlessFlush,
+            in:
+                "nodes=7 orderedIDs=true clients=0; pause n3; pause n4; pause n5; pause n6; pause n7; run 6000; resume n3;"
+                + " run 4000; resume n4; resume n5; resume n6; resume n7"
+        ),
+        ReplicationControl(
+            "keptStoresCountAsMemory",
+            NodeRules(cluster: .without(\.keptStoresCountAsMemory)),
+            breaks: .noNeedlessFlush,
+            in:
+                "nodes=3 clients=1; run 500; saveOnStop; stop n2; awaitEnd n2 30000; stop n3; awaitEnd n3 30000; run 6000;"
+                + " start n2; start n3; run 3000"
+        ),
     ]
 }

@@ -9,6 +9,8 @@ package enum Invariant: String, Sendable {
     case survival = "should have survived"
     case nothingLost = "LOST"
     case noNeedlessEviction = "ITEMS"
+    /// The items are flushed after an outage only where the policy calls for it.
+    case noNeedlessFlush = "NEEDLESS FLUSH"
     case nothingStale = "STALE"
     /// The deletes that have arrived are carried out although their client has closed.
     case deletesRun = "DROPPED DELETES"

@@ -54,6 +54,7 @@ extension World {
         configuration.workers = options.workers
         configuration.changeable = changeableSettings(of: node)
         configuration.newestVersion = node.program
+        configuration.hasDiskTier = node.disk != nil
         if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
         configuration.log.raftRules = options.rules.raft
@@ -104,6 +105,7 @@ extension World {
             shards: shards,
             control: control
         )
+        process.hasStartedEmpty = origin == nil && node.disk == nil
         if handoff == nil { process.savedStore = kept }
         observeEvictions(at: process, leftOutOf: hasEvicted ? kept : nil)
         let hasRunBefore = node.directory.memory.members != nil

@@ -18,6 +18,14 @@ package enum OutageRace: String, CaseIterable, Sendable {
     case newerItems
     /// The items are marked stale on the other side, which does not save them.
     case invalidations
+    /// n2 and n3 crash for long. When both are back, only sessions are left, also for clients that ask at once.
+    case lostMemory
+    /// The same, but n3 stays down for a while, and n2 crashes again right after the decision.
+    case oneReturns
+    /// n2 and n3 crash, and are back within a failover's time. Nothing is flushed.
+    case blip
+    /// All nodes are paused, and then cut off from each other. Nothing is flushed.
+    case noLostMemory
 }
 
 /// Runs one `OutageRace` on keys that the other clients do not use.
@@ -46,6 +54,7 @@ struct OutageRaceScript {
 
     func run(_ race: OutageRace) {
         world.log("race \(race)")
+        if let script = OutageEndScript(world, race) { return script.run() }
         storeAll()
         // Older than the deletes by more than the clocks' uncertainty.
         world.run(milliseconds: 1000)

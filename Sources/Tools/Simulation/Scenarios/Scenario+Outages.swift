@@ -4,6 +4,7 @@ extension Scenario {
     private static func scripted(_ name: String, gateways: Int) -> Scenario {
         var scenario = Scenario(name, nodes: 3, workers: 2, OutageRace.allCases.map(Step.outageRace))
         (scenario.gateways, scenario.clients) = (gateways, 0)
+        scenario.load.hasSessions = true
         return scenario
     }
 

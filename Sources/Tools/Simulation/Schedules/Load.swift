@@ -51,6 +51,9 @@ package struct Load: Hashable, Sendable {
     package var hasTenants = false
     /// Each start and each reload of a node draws its compression anew.
     package var hasCompression = false
+    /// The registers whose number begins with 1 are sessions. Otherwise no key is.
+    package var hasSessions = false
+    package var afterOutage = OutagePolicy.auto
     /// Lost packets are not retransmitted once their sender has lost power.
     package var diesWithPower = false
     /// Nil: cache-aside is off, and no application uses it.

@@ -33,7 +33,7 @@ extension Scenario {
             race \(pick(AsideRace.allCases.filter { !$0.needsHoldOff })); referenceLoad 300
             """,
             "\(three) values=600 disk=32 diskAfter=100; diskRace \(diskRace)",
-            "\(three) gateways=\(gateways); outageRace \(pick(OutageRace.allCases))",
+            "\(three) gateways=\(gateways) sessions=true; outageRace \(pick(OutageRace.allCases))",
             "nodes=3 clients=1 gateways=2; nearRace \(nearRace)",
             """
             \(three) workers=\(pick([4, 16])) gateways=\(gateways); beginStrict; visit 20; restart \(node); \

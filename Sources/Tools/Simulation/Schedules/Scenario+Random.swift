@@ -145,6 +145,11 @@ extension Scenario {
         if !isPlain { scenario.drawFullCache(seed: seed) }
         if !isPlain { ReservationDraw.apply(to: &scenario, seed: seed) }
         if !isPlain { FlushDraw.apply(to: &scenario, seed: seed) }
+        if !isPlain {
+            let draw = KeyHash.mix(seed ^ 0x6166_7465)
+            scenario.load.hasSessions = draw.isMultiple(of: 2)
+            scenario.load.afterOutage = [.auto, .auto, .auto, .flush, .keep][Int(draw / 2 % 5)]
+        }
         if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
         return scenario
     }

@@ -14,6 +14,7 @@ package struct Schedule: Sendable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
         case pipeline, fillDelay
+        case sessions, afterOutage
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
         case sweep
@@ -90,6 +91,8 @@ package struct Schedule: Sendable {
         if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
+        if load.hasSessions { options.append("sessions=true") }
+        if load.afterOutage != .auto { options.append("afterOutage=\(load.afterOutage.rawValue)") }
         if load.diesWithPower { options.append("diesWithPower=true") }
         if let count = load.pipelineCountMax { options.append("pipeline=\(count)") }
         options += load.aside?.options ?? []
@@ -175,6 +178,12 @@ package struct Schedule: Sendable {
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()
         case .pipeline: scenario.load.pipelineCountMax = try count(1...10_000)
+        case .sessions: scenario.load.hasSessions = try flag()
+        case .afterOutage:
+            guard let policy = OutagePolicy(rawValue: String(parts[1])) else {
+                throw ScheduleError("'\(word)': afterOutage is auto, keep or flush")
+            }
+            scenario.load.afterOutage = policy
         case .diesWithPower: scenario.load.diesWithPower = try flag()
         case .aside:
             guard let style = AsideLoad.Style(rawValue: String(parts[1])) else {

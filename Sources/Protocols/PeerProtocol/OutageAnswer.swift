@@ -1,0 +1,44 @@
+package import ClusterCore
+
+/// A member's reply to a node that must find out whether the cluster has had an outage. From cluster version 5 on.
+package struct OutageAnswer: Hashable, Sendable {
+    /// Echoed from the query.
+    package var askedAt: Instant
+    /// The branch of the sender's log, and the number of the last flush after an outage that it has applied there.
+    package var branch: UInt64 = 0
+    package var flushNumber: UInt32 = 0
+    /// For how long the sender has not known the cluster to serve; nil if it never has.
+    package var unservedMilliseconds: UInt64?
+    /// Whether that is longer than a failover takes, so that the sender waits for a decision too.
+    package var isWaiting = false
+    /// Whether its process has started without items, and has not served since.
+    package var hasLostMemory = false
+    /// Its cluster time.
+    package var unixMilliseconds: UInt64 = 0
+    /// The writes that have failed at the sender and its gateways since it last served before a wait.
+    package var refusedWrites: UInt64 = 0
+
+    package init(askedAt: Instant) { self.askedAt = askedAt }
+
+    func appendFields(to buffer: inout ByteBuffer) {
+        for number in [askedAt.nanoseconds, branch, unservedMilliseconds ?? .max, unixMilliseconds, refusedWrites] {
+            buffer.appendInteger(number)
+        }
+        buffer.appendInteger(flushNumber)
+        buffer.append((isWaiting ? 1 : 0) | (hasLostMemory ? 2 : 0))
+    }
+
+    init(_ fields: inout ByteReader) throws(MalformedBytes) {
+        askedAt = Instant(nanoseconds: try fields.integer())
+        branch = try fields.integer()
+        let unserved: UInt64 = try fields.integer()
+        unservedMilliseconds = unserved == .max ? nil : unserved
+        unixMilliseconds = try fields.integer()
+        refusedWrites = try fields.integer()
+        flushNumber = try fields.integer()
+        let flags: UInt8 = try fields.integer()
+        // Items' versions have 47 bits for the time.
+        guard flags < 4, max(unixMilliseconds, unservedMilliseconds ?? 0) < 1 << 47 else { throw MalformedBytes() }
+        (isWaiting, hasLostMemory) = (flags & 1 != 0, flags & 2 != 0)
+    }
+}
