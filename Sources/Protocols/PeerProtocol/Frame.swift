@@ -63,7 +63,9 @@ public enum Frame {
         case topology = 38
         /// From cluster version 4 on.
         case comparison = 39
+        /// At every cluster version, since all members speak protocol version 17.
         case healthProbe = 46
+        /// From cluster version 4 on.
         case health = 47
         case repair = 51
         /// From cluster version 5 on.

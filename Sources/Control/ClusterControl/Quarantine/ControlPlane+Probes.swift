@@ -97,7 +97,8 @@ extension ControlPlane {
     // MARK: - Late replicas
 
     /// Proposes the removal of a late replica once a full-size probe has shown that this node reaches another. A sick
-    /// primary would otherwise make itself the last copy of its slices.
+    /// primary would otherwise make itself the last copy of its slices. Every member echoes probes, whatever the cluster
+    /// version (`ClusterVersion.oldestMember`).
     mutating func proposeDrop(_ proposal: ServingState.Proposal, of slice: Int, _ call: inout ControlCall) {
         let drop = HealthWatch.HeldDrop(proposal: proposal, slice: slice, logNumber: localLog.number)
         peers.health.hold(drop)
@@ -107,9 +108,7 @@ extension ControlPlane {
     private mutating func advanceHeldDrops(_ call: inout ControlCall) {
         guard !peers.health.heldDrops.isEmpty else { return }
         let now = call.now.instant
-        if supportsQuarantine, hasThreeVoters, configuration.rules.sickPrimariesKeepReplicas,
-            !log.table.hasEnded(log.nodeGeneration)
-        {
+        if hasThreeVoters, configuration.rules.sickPrimariesKeepReplicas, !log.table.hasEnded(log.nodeGeneration) {
             if isQuarantined { return }
             // The fault began at least a write deadline ago. The voters of a large cluster could not take so many probes.
             let age = configuration.replication.writeDeadlineMilliseconds * (log.pace.isLarge ? 10 : 1)
