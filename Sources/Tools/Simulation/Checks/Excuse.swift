@@ -31,6 +31,7 @@ package enum Excuse: String, CaseIterable, Sendable {
 
     case staleInSplit = "stale: both sides of a split were serving"
     case doubtfulDelete = "stale: a kept delete has spared an item whose age was in doubt"
+    case droppedDelete = "stale: below cluster version 4, a failed delete was dropped and counted"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
 }
 

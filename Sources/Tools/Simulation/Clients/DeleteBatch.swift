@@ -14,6 +14,8 @@ struct DeleteBatch {
     private var receiver: (process: Process, time: UInt64)?
     /// The receiver's cluster time has stood still since, so it has dated its kept deletes too early.
     private var hasTimeStoodStill = false
+    /// The receiver's count of dropped deletes when it took these; nil if the cluster version lets it keep them.
+    private var droppedBefore: UInt64?
 
     private static func key(_ number: Int) -> String { "d\(number)" }
 
@@ -35,6 +37,9 @@ struct DeleteBatch {
         guard let process = open.filter({ !$0.drainFinished }).randomElement(using: &world.random) else { return }
         world.log("a client sends \(world.batch.numbers.count) deletes to \(process.node.name)")
         world.batch.receiver = (process, world.time)
+        if world.runningMembers.contains(where: { $0.control.clusterVersion < .fourth }) {
+            world.batch.droppedBefore = process.keptDeletes?.statistics.dropped
+        }
         let connection = ApplicationConnection(
             world,
             to: process.node,
@@ -56,8 +61,8 @@ struct DeleteBatch {
         world.batch.hasTimeStoodStill = true
     }
 
-    /// Fails if an item is left. The documented limits apply: kept deletes end with their process, and spare an item if
-    /// the clocks disagree about its age.
+    /// Fails if an item is left. The documented limits apply: kept deletes need cluster version 4, end with their
+    /// process, and spare an item if the clocks disagree about its age.
     static func check(in world: World) {
         guard let (process, sentAt) = world.batch.receiver, process.isAlive, !world.monitor.hasHadClockFault,
             world.oneClusterSince < sentAt
@@ -71,6 +76,11 @@ struct DeleteBatch {
             return true
         }
         guard let first = left.first else { return }
+        if let before = world.batch.droppedBefore, let dropped = process.keptDeletes?.statistics.dropped,
+            left.count <= dropped - before
+        {
+            return world.history.use(.droppedDelete)
+        }
         var doubtfulCount: UInt64 = 0
         for member in world.runningMembers { member.shards.withEach { doubtfulCount += $0.counters.doubtfulDeletes } }
         if left.count <= doubtfulCount || world.batch.hasTimeStoodStill { return world.history.use(.doubtfulDelete) }
