@@ -205,6 +205,19 @@ import Testing
         #expect(isKnown)
     }
 
+    @Test(arguments: Array(stride(from: 2000, to: 2500, by: 70)))
+    func `a non-voter leaves a source that answers but is cut off from the other voters`(start: Int) throws {
+        let nodes = try Nodes(voters: 3, others: 1)
+        nodes.pass(start)
+        let source = try #require(nodes.nodeGenerations.firstIndex { $0.node == nodes[3].feed.source })
+        let (failed, voter) = (nodes.nodeGenerations[source], (source + 1) % 3)
+        nodes.cuts = Set((0..<3).map { [source, $0] })
+        for _ in 0..<300 where !nodes[voter].table.hasEnded(failed) { nodes.pass(10) }
+        nodes.pass(200)
+        let isKnown = nodes[3].table.hasEnded(failed)
+        #expect(isKnown)
+    }
+
     @Test func `a backlog of repeated pulls gets one snapshot for each node`() throws {
         let own = NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)
         let start = Instant(nanoseconds: 0)

@@ -78,6 +78,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     struct Feed: Sendable {
         /// The node to pull from.
         var source: NodeID?
+        /// The source, if its last answer to a ping named no leader.
+        var leaderless: NodeID?
         var nextPull: Instant
         /// When entries last came.
         var received = Instant(nanoseconds: 0)
