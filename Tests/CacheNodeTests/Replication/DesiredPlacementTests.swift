@@ -34,6 +34,12 @@ import Testing
         }
     }
 
+    @Test func `an owner returns to a slice while another is fenced, and nothing else moves`() {
+        let placement = placement(ring: [3, 9, 1], ownerCount: 3)
+        #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1]), peers())) == [1, 3])
+        #expect(Array(placement.owners(of: 0, 1, inSync: SlotSet([1, 2]), peers())) == [1, 2, 3])
+    }
+
     @Test func `rings are equivalent if they differ only in members that the table does not name`() {
         func isEquivalent(_ old: [UInt32], _ new: [UInt32]) -> Bool {
             placement(ring: new, ownerCount: 2).changedSlices(

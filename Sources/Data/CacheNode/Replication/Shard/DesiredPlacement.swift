@@ -67,8 +67,8 @@ struct DesiredPlacement {
         }
     }
 
-    /// The desired owners as slots of the log, starting with the preferred primary. Falls back to the current owners
-    /// while the log does not know all desired ones.
+    /// The desired owners as slots of the log, starting with the preferred primary. While the log does not know all
+    /// of them, the slice keeps its primary and its replicas, and the known owners are added.
     func owners(of slice: Int, _ own: NodeSlot, inSync: SlotSet, _ peers: PeerDirectory) -> SlotList {
         // A stopping node hands the slice to an in-sync replica, if there is one.
         if isHandingOff, let nextPrimary = inSync.first(where: { $0 != own && peers[slot: $0].canResync }) {
@@ -76,7 +76,7 @@ struct DesiredPlacement {
         }
         guard let desired else { return SlotList(first: own, inSync) }
         let mayGo = isQuarantined || !isOwner(slice)
-        var owners = SlotList()
+        var (owners, lacksOwner) = (SlotList(), false)
         for place in (slice * desired.ownerCount)..<((slice + 1) * desired.ownerCount) {
             let peer = desired.owners[place]
             if peer == .none || (isQuarantined && peer == desired.own) { continue }
@@ -85,8 +85,14 @@ struct DesiredPlacement {
             } else if let slot = peers.slot(of: peer) {
                 owners.append(slot)
             } else if !mayGo || peers[peer]?.canResync == true {
-                return SlotList(first: own, inSync)
+                lacksOwner = true
             }
+        }
+        if lacksOwner {
+            // A dead owner stays in the ring for the re-replication delay. Another that was dropped must not wait for that.
+            var present = SlotList(first: own, inSync)
+            for owner in owners where !isHandingOff && !present.contains(owner) { present.append(owner) }
+            return present
         }
         let isTaken = owners.contains { $0 == own ? !isStopping : peers[slot: $0].canResync }
         if !isTaken, mayGo, isHandingOff, let substitute = substitute(for: slice, peers) {
