@@ -52,21 +52,18 @@ extension ClusterLog {
 
     /// Pulls from a voter that has just answered a ping, if the present source is silent, has no leader or no longer votes.
     ///
-    /// In the first two cases the source may be about to be fenced, and the failover needs this node to apply that entry. A removed
-    /// voter never learns that its removal is committed, so a node that kept waiting for it would lose its lease.
+    /// The first two may be about to be fenced, and the failover needs this node to apply that entry. A removed voter never
+    /// learns that its removal is committed, so a node that kept waiting for it would lose its lease.
     ///
     /// - Parameter isCurrent: whether that voter follows a leader.
     mutating func replaceFailedSource(with voter: NodeID, among voters: VoterLists, isCurrent: Bool, _ now: Instant) {
         guard let source = feed.source, feed.incoming == nil, !voters.current.isEmpty else { return }
-        if voter == source { feed.leaderless = isCurrent ? nil : source }
-        let isCutOff = isCurrent && feed.leaderless == source
+        let isCutOff = feed.noteAnswer(of: voter, hasLeader: isCurrent)
         let isSilent = configuration.clusterRules.replacesSilentLogSource && (isCutOff || isOverdue(source, now))
         // The nodes of a large cluster have all begun with the same few voters.
         let preferred = voters.current[Int(UInt16(truncatingIfNeeded: id.low)) % voters.current.count]
         let isUneven = pace.isLarge && voter == preferred && source != preferred && !isVoter && isCurrent
-        if isSilent || isUneven || !voters.contains(source) {
-            (feed.source, feed.nextPull, feed.leaderless) = (voter, now, nil)
-        }
+        if isSilent || isUneven || !voters.contains(source) { feed.change(to: voter, now: now) }
     }
 
     /// The nodes to ask while no voter has answered: possible voters, or else members, which can name the voters.

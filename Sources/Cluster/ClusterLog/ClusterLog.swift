@@ -86,6 +86,14 @@ package struct ClusterLog: ~Copyable, Sendable {
         var incoming: IncomingSnapshot?
         /// Voters that other nodes have named. Used while this node has no voter list.
         var hearsay: [NodeID] = []
+
+        /// Notes a voter's answer to a ping. Returns whether it has a leader while the source has none.
+        mutating func noteAnswer(of voter: NodeID, hasLeader: Bool) -> Bool {
+            if voter == source { leaderless = hasLeader ? nil : source }
+            return hasLeader && leaderless == source
+        }
+
+        mutating func change(to voter: NodeID, now: Instant) { (source, nextPull, leaderless) = (voter, now, nil) }
     }
 
     /// A node without a vote that waits for entries after an index.
