@@ -132,9 +132,9 @@ extension ReplicationControl {
         ReplicationControl(
             "departedVoters",
             NodeRules(cluster: .without(\.discountsDepartedVoters)),
-            breaks: .survival,
-            in: "nodes=8 replicas=1 seeds=3 orderedIDs=true clients=2 seed=4; run 8000; drain n1; awaitEnd n1 60000; "
-                + "drain n2; awaitEnd n2 60000; drain n3; awaitEnd n3 60000; settle 60000"
+            breaks: .service,
+            in: "nodes=4 orderedIDs=true partition=safe clients=0; stop n2; awaitEnd n2 5000; stop n3; run 2000; "
+                + "awaitService 3000"
         ),
         ReplicationControl(
             "slewAllowance",
