@@ -10,6 +10,9 @@ private final class Pair {
     static let capacity = 6800
     private static let configuration = StoreConfiguration(memoryBytes: 8 << 20)
 
+    /// Values are a zero and spaces, so that they can be incremented.
+    private static let zero = [UInt8(ascii: "0")]
+
     private var primary = TestStore(Pair.configuration, shards: 1)
     private var replica = TestStore(Pair.configuration, shards: 1)
     private var miniature = MiniatureCache(capacityBytes: Pair.capacity * 1036, itemsMax: .max)
@@ -33,12 +36,36 @@ private final class Pair {
     }
 
     func set(_ number: Int, bytes: Int = 1000) {
-        let (hash, value) = (TestStore.hash(number, in: [1]), [UInt8](repeating: 1, count: bytes))
+        let (hash, value) = (TestStore.hash(number, in: [1]), Self.zero + [UInt8](repeating: 32, count: bytes - 1))
         miniature.set(hash, bytes: bytes + 36, expiry: 0, unixSeconds: 1)
         for store in [primary, replica] {
             store.time += 1
             store.set(hash, value)
         }
+        exchangeReports()
+    }
+
+    /// Increments a counter, or appends to it, and replicates the result. Returns whether the item was there.
+    @discardableResult
+    func change(_ number: Int, by kind: Operation.Kind) -> Bool {
+        let hash = TestStore.hash(number, in: [1])
+        return withUnsafeBytes(of: hash) { key in
+            let (_, change) = [UInt8(ascii: " ")].withUnsafeBytes { value in
+                let operation = Operation(kind, hash: hash, key: key, value: value, delta: 1)
+                return primary.shards[0].apply(operation, version: primary.nextVersion(), now: primary.now)
+            }
+            replica.version = primary.version
+            guard change == .stored, let item = primary.shards[0].peek(hash: hash, key: key, now: primary.now) else {
+                return false
+            }
+            return replica.shards[0].put(item, now: replica.now)
+        }
+    }
+
+    /// Whether both nodes have an item. It is no use of it.
+    func has(_ number: Int) -> Bool { [primary, replica].allSatisfy { $0.has(TestStore.hash(number, in: [1])) } }
+
+    private func exchangeReports() {
         primary.shards[0].takeAccesses { for hash in $0 { replica.shards[0].noteAccess(hash: hash) } }
         for (from, to) in [(replica, primary), (primary, replica)] {
             for eviction in from.shards[0].takeEvictions() {
@@ -73,7 +100,13 @@ private final class Pair {
     func lookAside(_ random: inout Xoshiro256, bytes: (Int) -> Int = { _ in 1000 }) -> Bool {
         let low = 1 << Int.random(in: 0..<17, using: &random)
         let number = Int.random(in: low..<(2 * low), using: &random)
-        if get(number) { return false }
+        let before = miniatureMisses
+        if get(number) {
+            // A client of the miniature would have refilled it.
+            let hash = TestStore.hash(number, in: [1])
+            if miniatureMisses > before { miniature.set(hash, bytes: bytes(number) + 36, expiry: 0, unixSeconds: 1) }
+            return false
+        }
         set(number, bytes: bytes(number))
         return true
     }
@@ -129,6 +162,79 @@ private final class Pair {
         #expect(lost < 200)
     }
 
+    @Test(arguments: [20, 45])
+    func `sessions beside a busy main pool live until their first read, from the first eviction on`(percent: Int) {
+        var (random, written, lost, asked) = (Xoshiro256(seed: 3), 0, 0, 0)
+        var waiting: ArraySlice<(written: Int, number: Int)> = []
+        let pair = Pair()
+        while written < 5 * full {
+            written += 1 + (0..<40).count { _ in pair.lookAside(&random) }
+            waiting.append((written, pair.write(1, looksFirst: true).lowerBound))
+            while let first = waiting.first, written - first.written > full * percent / 100 {
+                (asked, lost) = (asked + 1, lost + (pair.get(waiting.removeFirst().number) ? 0 : 1))
+            }
+        }
+        #expect(lost * 20 < asked, "\(lost) of \(asked)")
+    }
+
+    @Test func `the items of earlier releases make room for a working set that fits`() {
+        var random = Xoshiro256(seed: 4)
+        let (pair, count) = (Pair(), full * 2 / 3)
+        for _ in 0..<(5 * full) { pair.lookAside(&random) }
+        for release in 2...4 {
+            var (misses, seen) = (0, Set<Int>())
+            for _ in 0..<(6 * count) {
+                let number = (release << 24) + Int.random(in: 0..<count, using: &random)
+                seen.insert(number)
+                if pair.get(number) { continue }
+                pair.set(number)
+                misses += 1
+            }
+            // The first deploy finds the small pool at its least.
+            let percent = misses * 100 / seen.count
+            #expect(percent < (release == 2 ? 115 : 105), "release \(release)")
+        }
+    }
+
+    /// With late reads the small pool is large, and the main pool turns over faster than it.
+    @Test(arguments: [false, true])
+    func `a rewritten item lives as long as a new one`(hasLateReads: Bool) {
+        let (pair, delay) = (Pair(), full * 7 / 10)
+        func writePages(_ count: Int) {
+            for _ in 0..<count {
+                let number = pair.write(1).lowerBound
+                if hasLateReads { pair.get(number - delay) }
+            }
+        }
+        writePages(2 * full)
+        for round in 0..<6 {
+            for number in 0..<100 { pair.set(number) }
+            let new = pair.write(100)
+            writePages(full / 2)
+            #expect(new.count(where: pair.has) == 100 && (0..<100).count(where: pair.has) == 100, "round \(round)")
+        }
+    }
+
+    @Test(arguments: [Operation.Kind.increment, .decrement, .append])
+    func `an item that is changed as often as another is read lives as long`(kind: Operation.Kind) {
+        var random = Xoshiro256(seed: 5)
+        let pair = Pair()
+        for _ in 0..<(5 * full) { pair.lookAside(&random) }
+        let numbers = pair.write(200)
+        let (read, changed) = (numbers.filter { $0 % 2 == 0 }, numbers.filter { $0 % 2 == 1 })
+        for _ in 0..<10 {
+            for (first, second) in zip(changed, read) { #expect(pair.change(first, by: kind) == pair.get(second)) }
+            for _ in 0..<(full / 10) { pair.lookAside(&random) }
+        }
+        pair.failOver()
+        #expect(changed.count(where: pair.has) == 100)
+        // An append also moves its item, which then ages at other moments.
+        while kind != .append, read.contains(where: pair.has) {
+            pair.write(full / 10, reads: 1)
+            #expect(changed.count(where: pair.has) + 2 >= read.count(where: pair.has))
+        }
+    }
+
     @Test(arguments: [30, 70], [false, true])
     func `hot items survive a scan of writes, also with an enlarged small pool`(percent: Int, isEnlarged: Bool) {
         let pair = Pair()
@@ -167,7 +273,7 @@ private final class Pair {
         let left = [500, 1500, 9000].map { bytes in draws.reduce(0) { $0 + Int(policy.aged(3, bytes: bytes, draw: $1)) }
         }
         #expect(left[0] == 2000 && abs(left[1] - 1500) < 60 && left[2] == 0)
-        let admitted = [500, 4000].map { bytes in draws.count { policy.admits([], bytes: bytes, draw: $0, weight: 1) } }
+        let admitted = [500, 4000].map { bytes in draws.count { policy.admits(bytes: bytes, draw: $0) } }
         #expect(admitted[0] == 1000 && abs(admitted[1] - 250) < 50)
     }
 
@@ -176,7 +282,7 @@ private final class Pair {
         let value = [UInt8](repeating: 1, count: 3000)
         for number in 0..<12_000 { store.set(TestStore.hash(number, in: [1]), value) }
         let remembered = (0..<12_000).count {
-            store.shards[0].cleaner.policies[0].ghosts.table.remove(TestStore.hash($0, in: [1])) != nil
+            store.shards[0].cleaner.policies[0].ghosts.table.remove(TestStore.hash($0, in: [1]))
         }
         #expect(abs(remembered - store.statistics.items) * 3 < store.statistics.items)
     }

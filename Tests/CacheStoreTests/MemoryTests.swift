@@ -52,10 +52,10 @@ import Testing
         let ghosts = GhostTable(memory: memory, setCount: sets)
         for index in 0..<1000 as Range<UInt64> { ghosts.insert(KeyHash.mix(index)) }
         var remembered = 0
-        for index in 0..<1000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) != nil { remembered += 1 }
+        for index in 0..<1000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) { remembered += 1 }
         #expect(remembered > 980)
         var left = 0
-        for index in 0..<100_000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) != nil { left += 1 }
+        for index in 0..<100_000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) { left += 1 }
         #expect(left < 20)
     }
 

@@ -46,6 +46,8 @@ struct Cleaner: ~Copyable {
         /// The segment belongs to the main pool, and cleaned only so that the small pool grows. That never costs a read
         /// item.
         var isOptional = false
+        /// Items that were written after this Unix millisecond stay, because unread items of that age are still there.
+        var keptAfter = UInt64.max
         /// Values below this length stay, because the disk does not take them and others can make the room.
         var keptBytesBelow = 0
         var offset = 0
@@ -90,30 +92,17 @@ struct Cleaner: ~Copyable {
     /// Whether a new item enters the main pool, because its key was evicted shortly before. The ghost is forgotten.
     @inline(__always)
     mutating func admits(_ hash: UInt64, to place: Place, bytes: Int, version: UInt64) -> Bool {
-        guard let ghost = policies[place.reservation].ghosts.table.remove(hash) else { return false }
+        policies[place.reservation].policy.noteWrite(hash)
+        guard policies[place.reservation].ghosts.table.remove(hash) else { return false }
         let draw = EvictionPolicy.draw(hash: hash, version: version)
-        return policies[place.reservation].policy.admits(ghost, bytes: bytes, draw: draw, weight: Ghosts.sampleWeight)
+        return policies[place.reservation].policy.admits(bytes: bytes, draw: draw)
     }
 
-    /// Counts a miss of a sampled key, and returns whether it was the first of a ghost. A hint has no key, so the ghost tells
-    /// the reservation.
+    /// See `EvictionPolicy.noteMiss`. A hint has no key, so each reservation is asked.
     @inline(never)
-    mutating func noteMiss(_ hash: UInt64) -> Bool {
-        for number in 0..<policies.count where policies[number].policy.protectsUnread {
-            guard let ghost = policies[number].ghosts.table.markMissed(hash) else { continue }
-            policies[number].policy.noteMiss(of: ghost, weight: Ghosts.sampleWeight)
-            return true
-        }
+    mutating func noteMiss(_ hash: UInt64, isLoss: Bool = false) -> Bool {
+        for number in 0..<policies.count where policies[number].policy.noteMiss(hash, isLoss: isLoss) { return true }
         return false
-    }
-
-    /// Counts a read of an item whose frequency is below the maximum.
-    @inline(__always)
-    mutating func raiseFrequency(_ slot: SlotPointer, _ items: borrowing ItemTable) {
-        if Slot.isMain(slot.pointee), Slot.frequency(slot.pointee) == 0 {
-            policies[items.reservation(at: Slot.location(slot.pointee))].policy.noteRevival()
-        }
-        slot.pointee &+= 1 &<< Slot.frequencyShift
     }
 
     /// Lowers an item's frequency by the cost of one pass.
@@ -345,11 +334,12 @@ struct Cleaner: ~Copyable {
             case (let smallAge?, let mainAge?) = items.segments.ages(of: number, now),
             policies[number].policy.growsSmall(smallAge: smallAge, mainAge: mainAge)
         {
-            next = Victim(segment: main, purpose: .evict, isOptional: true)
+            let keptAfter = items.segments.rows[Int(small)].openedAt
+            next = Victim(segment: main, purpose: .evict, isOptional: true, keptAfter: keptAfter)
         }
         guard effort > 0 || items.segments.freeCount <= reserveCount else { return next }
         let segment = skipTinyItems(from: next.segment, items.segments)
-        return Victim(segment: segment, purpose: .evict, isOptional: next.isOptional)
+        return Victim(segment: segment, purpose: .evict, isOptional: next.isOptional, keptAfter: next.keptAfter)
     }
 
     /// A run of tiny items frees nothing, so a write that waits passes over it. Returns a later segment of the pool that
@@ -457,7 +447,8 @@ struct Cleaner: ~Copyable {
             isMain: Slot.isMain(slot),
             bytes: head.plainByteCount
         )
-        return (isKept && sparesRead) || (!head.isChunked && head.valueBytes < victim?.keptBytesBelow ?? 0)
+        let isYoung = head.version >> 16 > victim?.keptAfter ?? .max
+        return ((isKept || isYoung) && sparesRead) || (!head.isChunked && head.valueBytes < victim?.keptBytesBelow ?? 0)
     }
 
     /// Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
@@ -600,8 +591,8 @@ struct Cleaner: ~Copyable {
     ) {
         let (record, isMain) = (items.record(slot.pointee), Slot.isMain(slot.pointee))
         let number = items.reservation(at: Slot.location(slot.pointee))
-        policies[number].ghosts.noteEviction(hash, isMain: isMain)
-        if !record.isStub { policies[number].policy.noteEviction(isMain: isMain, bytes: record.plainByteCount) }
+        if !isMain { policies[number].ghosts.table.insert(hash) }
+        if !record.isStub { policies[number].policy.noteEviction(hash, isMain: isMain, bytes: record.plainByteCount) }
         if !items.ledger.map.isEmpty { items.ledger.countEviction(of: record, in: number, now: now) }
         items.counters.countEviction(of: record, now: now)
         if !followsPeer {

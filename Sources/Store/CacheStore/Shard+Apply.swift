@@ -151,10 +151,9 @@ extension Shard {
             raiseFrequency(slot, operation.hash)
             record(slot).noteAccess(attempt.now.unixSeconds, isRead: false)
             return (.notStored, .none)
-        case (.replace, nil):
-            return (.notStored, .none)
-        case (.compareAndSet, nil):
-            return (.notFound, .none)
+        case (.replace, nil), (.compareAndSet, nil):
+            noteMiss(operation.hash)
+            return (operation.kind == .replace ? .notStored : .notFound, .none)
         case (.compareAndSet, let slot?):
             let unique = operation.unique
             let old = record(slot)
@@ -203,6 +202,7 @@ extension Shard {
     private mutating func join(_ operation: Operation, _ attempt: Attempt) -> Decision {
         if let refusal = refusal(operation) { return (refusal, .none) }
         guard let slot = attempt.itemSlot else {
+            noteMiss(operation.hash)
             guard operation.parameters.options.contains(.creates) else { return (.notStored, .none) }
             let metaFlags: MetaFlags = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
             let made = create(operation, attempt, value: operation.value, flags: operation.flags, metaFlags: metaFlags)
@@ -210,6 +210,7 @@ extension Shard {
             return (.stored(unique: attempt.unique, valueBytes: operation.value.count), change)
         }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
+        Slot.raiseFrequency(slot)
         let old = view(slot, operation.hash)
         let valueBytes = operation.value.count + old.value.count
         guard valueBytes <= valueBytesMax else { return (.notStored, .none) }
@@ -240,6 +241,7 @@ extension Shard {
     /// Increment wraps at 2^64, decrement stops at 0; a shorter result is padded with spaces to the old length.
     private mutating func count(_ operation: Operation, _ attempt: Attempt) -> Decision {
         guard let slot = attempt.itemSlot else {
+            noteMiss(operation.hash, isLoss: true)
             return operation.parameters.options.contains(.creates)
                 ? createCounter(operation, attempt) : (.notFound, .none)
         }
@@ -249,6 +251,7 @@ extension Shard {
         if old.value.count == 0 || old.value.count > countableBytesMax { return (.nonNumeric, .none) }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
         guard let before = old.value.withBytes({ DecimalNumber.parse($0) }) else { return (.nonNumeric, .none) }
+        Slot.raiseFrequency(slot)
         // A number with so much padding that it is chunked or compressed is stored as a new record.
         let isWhole = old.value.whole != nil
         let number =

@@ -112,15 +112,15 @@ extension Shard {
 
     /// Applies an access hint. Only hash bits are compared, so one hint in a few thousand credits the wrong item, which
     /// is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`, unless the hash is a
-    /// `Ghosts.missHint`.
+    /// `EvictionSample.missHint`.
     public mutating func noteAccess(hash: UInt64) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
         let found = items.index.first(hash) { !Slot.isTombstone($0) }
         guard let slot = found else {
-            if Ghosts.isSampled(hash), cleaner.noteMiss(Ghosts.missHint(hash)) { return }
+            if cleaner.noteMiss(EvictionSample.missHint(hash)) { return }
             _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
         }
-        if Slot.frequency(slot.pointee) < Slot.frequencyMax { cleaner.raiseFrequency(slot, items) }
+        Slot.raiseFrequency(slot)
     }
 }

@@ -59,6 +59,7 @@ extension Shard {
             items.unlink(stub, content.hash)
             old = nil
         }
+        if let old { items.raiseFrequency(overwriting: old, content.hash, version: content.version, now: now) }
         let compresses =
             content.wasCompressed
             || (cleaner.compresses(items) && !items.noteOverwrite(old, with: draft, hash: content.hash))
@@ -98,7 +99,7 @@ extension Shard {
     ) -> Bool {
         var (draft, bytes, place) = (draft, draft.byteCount, items.place(of: draft.key, in: pool, expiry: draft.expiry))
         if let old, !Slot.isTombstone(old.pointee) {
-            // An overwrite is no read: the item keeps its pool and its frequency.
+            // The item keeps its pool and its frequency.
             if Slot.isMain(old.pointee) { place.pool = .main }
         } else if items.counters.evictions > 0, cleaner.admits(hash, to: place, bytes: bytes, version: draft.version) {
             place.pool = .main
@@ -141,21 +142,20 @@ extension Shard {
         var place = items.place(of: content.key, in: content.pool, expiry: content.expiry)
         var hasReplaced = false
         var frequency: UInt8 = 0
-        if let old {
-            if !Slot.isTombstone(old.pointee) {
-                place.pool = Slot.isMain(old.pointee) ? .main : .small
-                frequency = Slot.frequency(old.pointee)
-                hasReplaced = true
-                items.unlink(old, content.hash)
-            }
+        if let old, !Slot.isTombstone(old.pointee) {
+            place.pool = Slot.isMain(old.pointee) ? .main : .small
+            frequency = Slot.frequency(old.pointee)
+            hasReplaced = true
+            items.unlink(old, content.hash)
         } else if items.counters.evictions > 0,
             cleaner.admits(content.hash, to: place, bytes: content.draft.byteCount, version: content.version)
         {
             place.pool = .main
             items.counters.ghostHits &+= 1
         }
+        // The rest of an open segment is lost, but needs no free one.
+        let segmentCount = items.layout.segmentCount(valueBytes: content.valueBytes) - 1
         // Freeing may take the extents of an empty page, and the index may then take one of the freed segments.
-        let segmentCount = items.layout.segmentCount(valueBytes: content.valueBytes)
         let hasRoom = makeFree(segmentCount, now: now)
         makeRoomInIndex(content.hash, now: now)
         guard hasRoom, items.segments.freeCount >= segmentCount || makeFree(segmentCount, now: now) else {

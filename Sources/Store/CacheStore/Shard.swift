@@ -18,7 +18,7 @@ public import ClusterCore
 // is reclaimed by cleaning one segment at a time with S3-FIFO (Yang and others, "FIFO queues are all you need for cache
 // eviction", SOSP 2023). New items enter the small pool, whose share adapts. Cleaning its oldest segment moves the
 // items that were read to the main pool, and evicts the rest, whose hashes are kept as ghosts. Cleaning the main pool's
-// oldest segment keeps the items that were read since, and lowers their frequency. A read updates two bits in the index
+// oldest segment keeps the items that were read since, and lowers their frequency. A use updates two bits in the index
 // and moves nothing. Segments that overwrites have made sparse are compacted first.
 //
 //     set ─▶ open segment of (pool, time class) ─▶ closed ─▶ cleaned ─▶ free
@@ -200,15 +200,15 @@ public struct Shard: ~Copyable {
     @inline(__always)
     mutating func raiseFrequency(_ slot: SlotPointer, _ hash: UInt64) {
         guard Slot.frequency(slot.pointee) < Slot.frequencyMax else { return }
-        cleaner.raiseFrequency(slot, items)
+        Slot.raiseFrequency(slot)
         if !accesses.record(hash) { items.counters.accessesDropped &+= 1 }
     }
 
-    /// Counts a read of a key that the shard does not have.
+    /// Counts a request that needs an item which the shard does not have; see `EvictionPolicy.noteMiss`.
     @inline(__always)
-    mutating func noteMiss(_ hash: UInt64) {
-        guard items.counters.evictions > 0, Ghosts.isSampled(hash), cleaner.noteMiss(hash) else { return }
-        if !accesses.record(Ghosts.missHint(hash)) { items.counters.accessesDropped &+= 1 }
+    mutating func noteMiss(_ hash: UInt64, isLoss: Bool = false) {
+        guard items.counters.evictions > 0, cleaner.noteMiss(hash, isLoss: isLoss) else { return }
+        if !accesses.record(EvictionSample.missHint(hash)) { items.counters.accessesDropped &+= 1 }
     }
 
     /// Frees `limbo`, which invalidates the views from the previous operation.

@@ -29,7 +29,8 @@ public struct MiniatureCache: Sendable {
     private let itemsMax: Int
     private var policy = EvictionPolicy()
     private var items: [UInt64: Item] = [:]
-    private var ghosts: [UInt64: (serial: UInt32, ghost: Ghost)] = [:]
+    /// The serial of each ghost.
+    private var ghosts: [UInt64: UInt32] = [:]
     private var small: ArraySlice<Entry> = []
     private var main: ArraySlice<Entry> = []
     private var evicted: ArraySlice<Entry> = []
@@ -47,15 +48,11 @@ public struct MiniatureCache: Sendable {
     /// Returns whether it is a hit. A miss stores nothing.
     public mutating func get(_ hash: UInt64, unixSeconds: UInt32) -> Bool {
         guard let index = items.index(forKey: hash) else {
-            if let ghost = ghosts[hash]?.ghost, !ghost.contains(.missed) {
-                ghosts[hash]?.ghost.insert(.missed)
-                policy.noteMiss(of: ghost, weight: 1)
-            }
+            _ = policy.noteMiss(hash)
             return false
         }
         let item = items.values[index]
         if item.isExpired(unixSeconds) { return false }
-        if item.isMain, item.frequency == 0 { policy.noteRevival() }
         items.values[index].frequency = min(item.frequency + 1, Slot.frequencyMax)
         return true
     }
@@ -66,11 +63,12 @@ public struct MiniatureCache: Sendable {
     public mutating func set(_ hash: UInt64, bytes: Int, expiry: UInt32, unixSeconds: UInt32) {
         var item = Item(bytes: UInt32(clamping: max(1, bytes)), expiry: expiry, isMain: false)
         if let old = remove(hash), !old.isExpired(unixSeconds) {
-            (item.isMain, item.frequency, item.serial) = (old.isMain, old.frequency, old.serial)
+            (item.isMain, item.frequency, item.serial) = (old.isMain, max(1, old.frequency), old.serial)
             // The store overwrites it in place.
             if item.bytes <= old.bytes, usedBytes + bytes <= capacityBytes { return insert(item, hash) }
-        } else if let ghost = ghosts.removeValue(forKey: hash)?.ghost {
-            item.isMain = policy.admits(ghost, bytes: bytes, draw: draw(hash), weight: 1)
+        } else {
+            policy.noteWrite(hash)
+            item.isMain = ghosts.removeValue(forKey: hash) != nil && policy.admits(bytes: bytes, draw: draw(hash))
         }
         guard bytes <= capacityBytes else { return }
         clock &+= 1
@@ -112,11 +110,12 @@ public struct MiniatureCache: Sendable {
             return enqueue(item, entry.hash)
         }
         evictions += 1
-        policy.noteEviction(isMain: isMain, bytes: bytes)
-        ghosts[entry.hash] = (entry.serial, isMain ? .fromMain : [])
+        policy.noteEviction(entry.hash, isMain: isMain, bytes: bytes)
+        if isMain { return }
+        ghosts[entry.hash] = entry.serial
         evicted.append(entry)
         while evicted.count > items.count, let oldest = evicted.popFirst() {
-            if ghosts[oldest.hash]?.serial == oldest.serial { ghosts[oldest.hash] = nil }
+            if ghosts[oldest.hash] == oldest.serial { ghosts[oldest.hash] = nil }
         }
     }
 

@@ -28,6 +28,12 @@ enum Slot {
     @inline(__always)
     static func frequency(_ slot: UInt64) -> UInt8 { UInt8(truncatingIfNeeded: slot &>> frequencyShift & 3) }
 
+    /// Counts a use. It sends no access hint: a write takes the item's frequency to the replicas itself.
+    @inline(__always)
+    static func raiseFrequency(_ slot: SlotPointer) {
+        if frequency(slot.pointee) < frequencyMax { slot.pointee &+= 1 &<< frequencyShift }
+    }
+
     @inline(__always)
     static func isMain(_ slot: UInt64) -> Bool { slot & kindMask == Kind.main.rawValue &<< kindShift }
 
