@@ -275,6 +275,8 @@ let package = Package(
                 "SliceTable", argumentParser,
             ]
         ),
+        pure("Tools/EvictionLoads", ["CacheStore", "ClusterCore"]),
+        program("Tools/henge-eviction-bench", ["EvictionLoads", argumentParser]),
 
         // Counts allocations and references on the hot path; linking CCounting replaces malloc, so nothing else does.
         .target(name: "CCounting", path: "Tests/CCounting"),
@@ -300,7 +302,7 @@ let package = Package(
                 "SliceTable",
             ]
         ),
-        tests("CacheStoreTests", ["CacheStore", "ClusterCore"]),
+        tests("CacheStoreTests", ["CacheStore", "ClusterCore", "EvictionLoads"]),
         tests(
             "ClusterControlTests",
             [

@@ -9,7 +9,7 @@ import Testing
         "Cluster/Leases", "Cluster/Membership", "Cluster/Raft", "Cluster/SliceTable", "Control/ClusterControl",
         "Data/CacheNode", "Protocols/MemcacheProtocol", "Protocols/PeerProtocol", "Protocols/Encryption",
         "Store/CacheStore", "Tools/ClusterLogSimulation", "Tools/MembershipSimulation", "Tools/RaftSimulation",
-        "Tools/Simulation", "Tools/SimulationSupport", "Data/Bridge",
+        "Tools/Simulation", "Tools/SimulationSupport", "Data/Bridge", "Tools/EvictionLoads",
     ]
 
     /// Regular expressions that the code of a pure target must not match.

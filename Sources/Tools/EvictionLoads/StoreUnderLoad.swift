@@ -1,0 +1,113 @@
+import CacheStore
+import ClusterCore
+
+/// A real shard, and optionally a replica with which it exchanges writes, access hints and evictions as nodes do.
+final class StoreUnderLoad: CacheUnderLoad {
+    private static let startMilliseconds: UInt64 = 1_800_000_000_000
+    private static let slices = 0..<1
+    private static let valueBytesMax = 1 << 17
+
+    /// The primary comes first.
+    private let shards: UnsafeMutableBufferPointer<Shard>
+    /// A key begins with its hash.
+    private let key = UnsafeMutableRawBufferPointer.allocate(byteCount: Load.keyBytes, alignment: 8)
+    /// Digits, so that a short value is a counter.
+    private let value = UnsafeMutableRawBufferPointer.allocate(byteCount: valueBytesMax, alignment: 8)
+    private let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: valueBytesMax, alignment: 8)
+    private var now = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: startMilliseconds)
+    private var version: UInt64 = 0
+
+    init(memoryBytes: Int, hasReplica: Bool) {
+        key.initializeMemory(as: UInt8.self, repeating: 0)
+        value.initializeMemory(as: UInt8.self, repeating: UInt8(ascii: "1"))
+        shards = .allocate(capacity: hasReplica ? 2 : 1)
+        let configuration = StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: Self.valueBytesMax)
+        for index in shards.indices {
+            let shard = Shard(slices: Self.slices, configuration: configuration) { $0.load(as: UInt64.self) }
+            shards.initializeElement(at: index, to: shard)
+            shards[index].recordsAccesses = hasReplica
+            shards[index].recordsEvictions = hasReplica
+        }
+    }
+
+    deinit {
+        shards.deinitialize()
+        shards.deallocate()
+        for buffer in [key, value, copy] { buffer.deallocate() }
+    }
+
+    func advance(to milliseconds: Int) {
+        let time = UInt64(milliseconds)
+        now = Now(instant: Instant(nanoseconds: time * 1_000_000), unixMilliseconds: Self.startMilliseconds + time)
+        for index in shards.indices { shards[index].advance(now: now, budget: 256) }
+        guard shards.count > 1 else { return }
+        let (primary, replica) = (shards.baseAddress.unsafelyUnwrapped, shards.baseAddress.unsafelyUnwrapped + 1)
+        primary.pointee.takeAccesses { for hash in $0 { replica.pointee.noteAccess(hash: hash) } }
+        for eviction in shards[1].takeEvictions() {
+            let isWanted =
+                eviction.version == Eviction.unknownVersion
+                ? shards[0].hasReadItem(hash: eviction.hash, now: now)
+                : shards[0].evict(eviction, keepsRead: true, isRecorded: false, now: now) == .kept
+            if isWanted { replicate(eviction.hash) }
+        }
+        for eviction in shards[0].takeEvictions() {
+            _ = shards[1].evict(eviction, keepsRead: false, isRecorded: false, now: now)
+        }
+    }
+
+    func run(_ verb: Load.Verb, _ request: Load.Request) -> Bool {
+        let hash = KeyHash.mix(UInt64(request.key) &+ 0x9e37_79b9_7f4a_7c15) >> Slice.bits
+        key.storeBytes(of: hash, as: UInt64.self)
+        let kind: Operation.Kind =
+            switch verb {
+            case .get, .update: .get
+            case .set: .set
+            case .add: .add
+            case .touch: .touch
+            case .increment: .increment
+            case .append: .append
+            case .delete: .delete
+            }
+        let operation = Operation(
+            kind,
+            hash: hash,
+            key: UnsafeRawBufferPointer(key),
+            value: UnsafeRawBufferPointer(
+                rebasing: value[..<(verb == .append ? Load.appendedBytes : Int(request.bytes))]
+            ),
+            expiry: request.ttl == 0 ? 0 : now.unixSeconds + UInt32(request.ttl),
+            delta: 1
+        )
+        version = max(version + 1, now.unixMilliseconds << 16)
+        let (outcome, change) = shards[0].apply(operation, version: version, now: now)
+        if shards.count > 1 { replicate(change, hash) }
+        switch outcome {
+        case .miss, .notFound: return false
+        case .stored: return verb != .add
+        // An append also fails if the value has reached its limit.
+        case .notStored: return verb == .add
+        default: return true
+        }
+    }
+
+    private func replicate(_ change: Change, _ hash: UInt64) {
+        switch change {
+        case .none: break
+        case .stored: replicate(hash)
+        case .removed: shards[1].addTombstone(hash: hash, key: UnsafeRawBufferPointer(key), version: version, now: now)
+        case .altered(let before):
+            guard let item = shards[0].peek(hash: hash, key: UnsafeRawBufferPointer(key), now: now) else { return }
+            shards[1].alter(item, from: before, now: now)
+        }
+    }
+
+    private func replicate(_ hash: UInt64) {
+        key.storeBytes(of: hash, as: UInt64.self)
+        guard var item = shards[0].peek(hash: hash, key: UnsafeRawBufferPointer(key), now: now),
+            let start = copy.baseAddress
+        else { return }
+        item.value.copy(to: start)
+        item.value = ItemValue(UnsafeRawBufferPointer(rebasing: copy[..<item.value.count]))
+        _ = shards[1].put(item, now: now)
+    }
+}
