@@ -89,7 +89,7 @@ let optimizedTests: Set = [
 ]
 
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-    .testTarget(name: name, dependencies: dependencies, swiftSettings: settings)
+    .testTarget(name: name, dependencies: dependencies + ["TestSupport"], swiftSettings: settings)
 }
 
 let package = Package(
@@ -290,6 +290,7 @@ let package = Package(
             swiftSettings: settings
         ),
 
+        .target(name: "TestSupport", path: "Tests/TestSupport", swiftSettings: settings),
         // All tests are one program, so one of them links this for all.
         .target(name: "CSerialTests", path: "Tests/CSerialTests"),
         tests("AccountsTests", ["Accounts", "CSerialTests", "ClusterCore"]),

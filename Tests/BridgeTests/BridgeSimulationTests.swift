@@ -1,6 +1,7 @@
 import Bridge
 import ClusterCore
 import Foundation
+import TestSupport
 import Testing
 
 @Suite struct BridgeSimulationTests {
@@ -42,7 +43,7 @@ import Testing
         Control(\.requiresSavedPhase, .stale, from: 14),
     ]
 
-    @Test func `races, kills and outages cause no violation in either direction`() {
+    @Test(.slow) func `races, kills and outages cause no violation in either direction`() {
         let lastSeed = ProcessInfo.processInfo.environment["BRIDGE_SEEDS"].flatMap { UInt64($0) } ?? 25
         var changes: Set<[Phase]> = []
         for seed in 1...lastSeed {
@@ -60,7 +61,7 @@ import Testing
         #expect(first.draw(0...Int.max) == second.draw(0...Int.max))
     }
 
-    @Test(arguments: controls)
+    @Test(.slow, arguments: controls)
     func `the checker notices a missing rule`(_ control: Control) throws {
         let found = (control.seed...control.seed + 200).first {
             World(seed: $0, rules: control.rules).run(until: control.finds).checker.violations[control.finds] != nil

@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -63,7 +64,7 @@ import Testing
         #expect(lost == 0)
     }
 
-    @Test(arguments: [8, 12, 24])
+    @Test(.slow, arguments: [8, 12, 24])
     func `a long compaction does not make the next eviction take read items`(segments: Int) {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 32 << 20))
         let numbers = fill(&bench, value: String(repeating: "v", count: 60))

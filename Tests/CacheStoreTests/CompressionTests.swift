@@ -1,5 +1,6 @@
 import ClusterCore
 import Glibc
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -91,7 +92,7 @@ enum Catalogue {
     }
 
     /// With the mask, the bytes resemble Base64, which does not look random.
-    @Test(arguments: [.max, 0x3f3f_3f3f_3f3f_3f3f] as [UInt64])
+    @Test(.slow, arguments: [.max, 0x3f3f_3f3f_3f3f_3f3f] as [UInt64])
     func `values that do not shrink are soon left alone`(mask: UInt64) {
         let store = store(.whenFull)
         write(0..<20_000, to: store) { noise($0, mask: mask) }

@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -19,7 +20,7 @@ import Testing
         .notConfirmed,
     ]
 
-    @Test(arguments: [(1, 1), (2, 2), (3, 4)] as [(UInt64, Int)])
+    @Test(.slow, arguments: [(1, 1), (2, 2), (3, 4)] as [(UInt64, Int)])
     func `while the disk has room, the two tiers lose nothing`(seed: UInt64, shards: Int) throws {
         try run(
             .roomy(seed: seed, shards: shards),
@@ -27,7 +28,7 @@ import Testing
         )
     }
 
-    @Test(arguments: [(11, 1), (12, 2), (13, 4)] as [(UInt64, Int)])
+    @Test(.slow, arguments: [(11, 1), (12, 2), (13, 4)] as [(UInt64, Int)])
     func `on a full and faulty disk a hit is right and a miss is a reported eviction`(seed: UInt64, shards: Int) throws
     {
         let faults: [DiskModelRun.Event] = [.unreadable, .evictedFromDisk, .regionLost, .writeFailed, .refused]

@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -117,7 +118,7 @@ private final class Pair {
 @Suite struct EvictionTests {
     private let full = Pair.capacity
 
-    @Test(arguments: [30, 60], [false, true])
+    @Test(.slow, arguments: [30, 60], [false, true])
     func `new items live until their first read while the old ones are idle`(percent: Int, looksFirst: Bool) throws {
         let (pair, delay) = (Pair(), full * percent / 100)
         pair.write(2 * full, reads: 1)
@@ -148,7 +149,7 @@ private final class Pair {
         #expect(pair.misses(sessions) == 0)
     }
 
-    @Test func `both nodes learn from lost tokens beside a busy main pool`() {
+    @Test(.slow) func `both nodes learn from lost tokens beside a busy main pool`() {
         var (random, lost) = (Xoshiro256(seed: 1), 0)
         let pair = Pair()
         for _ in 0..<(20 * full) { pair.lookAside(&random) }
@@ -235,7 +236,7 @@ private final class Pair {
         }
     }
 
-    @Test(arguments: [30, 70], [false, true])
+    @Test(.slow, arguments: [30, 70], [false, true])
     func `hot items survive a scan of writes, also with an enlarged small pool`(percent: Int, isEnlarged: Bool) {
         let pair = Pair()
         if isEnlarged { pair.write(2 * full, reads: 1) }

@@ -1,5 +1,6 @@
 import ClusterCore
 import Glibc
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -156,7 +157,7 @@ import Testing
         #expect(bench.shard.statistics.items == 0 && bench.shard.faults().isEmpty)
     }
 
-    @Test func `overwrites with new sizes are compacted, and no live item is lost`() {
+    @Test(.slow) func `overwrites with new sizes are compacted, and no live item is lost`() {
         var random = Xoshiro256(seed: 7)
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 16 << 20))
         func value(_ index: Int, _ length: Int) -> String { String(repeating: "\(index % 10)", count: length) }
@@ -184,7 +185,7 @@ import Testing
         #expect(bench.shard.faults().isEmpty)
     }
 
-    @Test func `large values are stored in chunks, which are moved and evicted together`() {
+    @Test(.slow) func `large values are stored in chunks, which are moved and evicted together`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 8 << 20, itemBytesMax: 4 << 20))
         func value(_ seed: Int, _ length: Int) -> [UInt8] {
             (0..<length).map { UInt8(truncatingIfNeeded: ($0 &* 131) ^ ($0 >> 8) &+ seed) }

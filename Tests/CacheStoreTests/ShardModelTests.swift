@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -261,7 +262,7 @@ import Testing
         #expect(used == fixed, "seed \(seed): all memory comes back")
     }
 
-    @Test(arguments: [1, 2, 3, 4] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3, 4] as [UInt64])
     func `with ample memory a shard does exactly what the model does`(seed: UInt64) throws {
         try run(
             seed: seed,
@@ -272,7 +273,7 @@ import Testing
         )
     }
 
-    @Test(arguments: [(11, 64), (12, 64), (13, 100), (14, 256), (15, 1024)] as [(UInt64, Int)])
+    @Test(.slow, arguments: [(11, 64), (12, 64), (13, 100), (14, 256), (15, 1024)] as [(UInt64, Int)])
     func `with little memory a hit is right and a miss is a counted eviction`(seed: UInt64, kibibytes: Int) throws {
         try run(
             seed: seed,
@@ -284,6 +285,7 @@ import Testing
     }
 
     @Test(
+        .slow,
         arguments: [(31, 32_768, .always), (33, 48, .always), (35, 64, .whenFull)] as [(UInt64, Int, CompressionMode)]
     )
     func `compression changes no result`(seed: UInt64, kibibytes: Int, mode: CompressionMode) throws {

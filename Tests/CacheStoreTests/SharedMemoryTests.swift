@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -32,7 +33,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [(24, 16, 4000), (100, 16, 4000), (500, 16, 4000), (100, 4, 24), (500, 4, 24), (16_384, 4, 100)])
+    @Test(
+        .slow,
+        arguments: [(24, 16, 4000), (100, 16, 4000), (500, 16, 4000), (100, 4, 24), (500, 4, 24), (16_384, 4, 100)]
+    )
     func `nothing is evicted before nine tenths of the memory are full`(nodes: Int, shards: Int, valueBytes: Int) {
         let (store, slices) = (store(megabytes: 16 * shards, shards: shards), Self.slices(ofOneNodeIn: nodes))
         var (number, held) = (0, 0)
@@ -46,7 +50,7 @@ import Testing
         #expect(store.statistics.memoryUsedBytes <= shards << 24 && store.faults().isEmpty)
     }
 
-    @Test func `a shard that gains slices in a full store evicts at the age of the others`() {
+    @Test(.slow) func `a shard that gains slices in a full store evicts at the age of the others`() {
         let store = store(megabytes: 64, shards: 4)
         let (before, after) = ([0, 4096, 4097, 8192, 8193, 8194], [0, 1, 2, 3, 4, 5, 4096, 8192, 12_288])
         var number = 0
@@ -72,7 +76,7 @@ import Testing
     }
 
     /// As when a node joins a full cluster and is drained again. The slices return to one shard after the other, or to all.
-    @Test(arguments: [true, false])
+    @Test(.slow, arguments: [true, false])
     func `a full store has room again for the slices that it gave away`(isShardByShard: Bool) {
         let (store, slices) = (store(megabytes: 200, shards: 4), Array(stride(from: 0, to: Slice.count, by: 16)))
         let hashes = (0..<110_000).map { TestStore.hash($0, in: slices) }
@@ -98,7 +102,7 @@ import Testing
         #expect(store.statistics.items * 1000 >= had * 997 && store.faults().isEmpty)
     }
 
-    @Test func `a flood in one shard spares the items that are being read in another`() {
+    @Test(.slow) func `a flood in one shard spares the items that are being read in another`() {
         let store = store(megabytes: 64, shards: 4)
         var number = 0
         write(megabytes: 8, to: store, in: [0], from: &number)
@@ -124,7 +128,7 @@ import Testing
         #expect(store.faults().isEmpty)
     }
 
-    @Test(arguments: [100, 100_000])
+    @Test(.slow, arguments: [100, 100_000])
     func `once the pool has refused them, the writes to a full store do not take its lock`(valueBytes: Int) {
         let (store, slices) = (store(megabytes: 64, shards: 4), [0, 4096, 8192, 12_288])
         var number = 0
@@ -153,7 +157,7 @@ import Testing
         #expect((0..<4).allSatisfy { store.shards[$0].items.segments.count == 0 } && store.faults().isEmpty)
     }
 
-    @Test(arguments: [(64, 32, true), (64, 16, true), (64, 8, false), (32, 128, true), (16, 256, false)])
+    @Test(.slow, arguments: [(64, 32, true), (64, 16, true), (64, 8, false), (32, 128, true), (16, 256, false)])
     func `a full store continues with another memory, and keeps the newest items that fit`(
         before: Int,
         after: Int,

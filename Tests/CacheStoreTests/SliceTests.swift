@@ -1,5 +1,6 @@
 import CacheStore
 import ClusterCore
+import TestSupport
 import Testing
 
 /// Operations on a whole slice: flush, delayed flush, drop, scan.
@@ -98,7 +99,7 @@ import Testing
         #expect(isEmpty)
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt64])
+    @Test(.slow, arguments: [1, 2, 3] as [UInt64])
     func `a scan visits each lasting item once while others come and go`(seed: UInt64) {
         var random = Xoshiro256(seed: seed)
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 64 << 20))

@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -143,19 +144,19 @@ import Testing
         return run
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(.slow, arguments: [1, 2] as [UInt64])
     func `with enough memory the store has exactly what the dictionary has`(seed: UInt64) throws {
         let run = try run(seed: seed, sizes: [16_000, 20_000, 40_000, 300_000])
         #expect(run.lost == 0 && run.copies > 0, "seed \(seed)")
     }
 
-    @Test func `with every item compressed the store has exactly what the dictionary has`() throws {
+    @Test(.slow) func `with every item compressed the store has exactly what the dictionary has`() throws {
         let run = try run(seed: 1, sizes: [16_000, 20_000, 40_000, 300_000], compression: .always)
         let statistics = run.store.statistics
         #expect(run.lost == 0 && run.copies > 0 && statistics.compression.items * 10 > statistics.items * 9)
     }
 
-    @Test(arguments: [CompressionMode.always, .whenFull])
+    @Test(.slow, arguments: [CompressionMode.always, .whenFull])
     func `with little memory and compression a hit is right`(mode: CompressionMode) throws {
         let run = try run(seed: 15, sizes: [1000, 1200, 1500], compression: mode)
         #expect(run.lost > 0 && run.store.statistics.compression.items > 0)

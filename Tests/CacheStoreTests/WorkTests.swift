@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import CacheStore
@@ -12,7 +13,7 @@ import Testing
         Cleaner.stepRecords + Cleaner.passedPerByte * bytes / Record.headerBytes + 16
     }
 
-    @Test(arguments: [1, 8] as [Int])
+    @Test(.slow, arguments: [1, 8] as [Int])
     func `a store cleans a few records, whatever the sizes, and a segment at most`(megabytes: Int) {
         var random = Xoshiro256(seed: UInt64(megabytes))
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: megabytes << 20))
@@ -109,7 +110,7 @@ import Testing
         { Int.random(in: 0..<100, using: &$0) == 0 ? 3000 : 90 },
     ]
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(.slow, arguments: [1, 2] as [UInt64])
     func `memory does not creep over many generations of overwrites with new sizes`(seed: UInt64) {
         var random = Xoshiro256(seed: seed)
         let configuration = StoreConfiguration(memoryBytes: 1 << 20)

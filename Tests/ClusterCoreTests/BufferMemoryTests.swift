@@ -1,8 +1,9 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @Suite struct BufferMemoryTests {
-    @Test func `buffers of many sizes keep their bytes while other threads reuse blocks`() async {
+    @Test(.slow) func `buffers of many sizes keep their bytes while other threads reuse blocks`() async {
         await withTaskGroup { group in
             for seed in 1...4 as ClosedRange<UInt64> {
                 group.addTask {

@@ -1,6 +1,7 @@
 import ClusterCore
 import ClusterLogSimulation
 import SliceTable
+import TestSupport
 import Testing
 
 @testable import ClusterLog
@@ -15,7 +16,7 @@ import Testing
     }
 
     /// `henge-sim log` runs many more.
-    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    @Test(.slow, arguments: 1...6 as ClosedRange<UInt64>)
     func `faults show no old write and no second primary, and all is well afterwards`(seed: UInt64) {
         #expect(LogWorld.drawn(from: seed).runFaults(milliseconds: 10_000) == nil)
     }
@@ -407,7 +408,7 @@ import Testing
     }
 
     /// `SliceSearch` covers all rules; these two also fail quickly here. The failing seed changes with any new message.
-    @Test(arguments: [SliceRules.without(\.awaitsRecordedDrop), .without(\.awaitsExpiredLeases)])
+    @Test(.slow, arguments: [SliceRules.without(\.awaitsRecordedDrop), .without(\.awaitsExpiredLeases)])
     func `without a rule there is harm`(rule: SliceRules) throws {
         let harmful = (1...20 as ClosedRange<UInt64>).first { LogWorld(seed: $0, rules: rule).runFaults() != nil }
         let seed = try #require(harmful)

@@ -1,10 +1,11 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import HashRing
 
 @Suite struct RingLoadTests {
-    @Test(arguments: [2, 3, 4, 6, 9, 12, 17, 24, 32], 0...2)
+    @Test(.slow, arguments: [2, 3, 4, 6, 9, 12, 17, 24, 32], 0...2)
     func `equal nodes hold equal loads within 3 percent`(count: Int, replicas: Int) {
         let seed = UInt64(count * 10 + replicas)
         let spread = LoadSpread(Ring(members: randomMembers(count, seed: seed), replicas: replicas))
@@ -104,7 +105,7 @@ import Testing
         return (sums.join / Double(seeds.count), sums.leave / Double(seeds.count))
     }
 
-    @Test(arguments: [3, 5, 9, 16, 23], [1, 2])
+    @Test(.slow, arguments: [3, 5, 9, 16, 23], [1, 2])
     func `a join or a leave moves at most 3 percent more replicas than it must`(count: Int, replicas: Int) {
         let seeds: Range<UInt64> = 1..<6
         let moved = moved(count, replicas: replicas, seeds: seeds)
@@ -113,14 +114,14 @@ import Testing
 
     /// Without replicas a node has the fewest slices, so balancing moves the most. The mean of 60 seeds is 1.002 at 6
     /// nodes, 1.010 at 12, 1.033 at 20 and 1.036 at 23, above the goal; five seeds deviate from it by 0.015.
-    @Test(arguments: [(3, 1.03), (6, 1.03), (12, 1.03), (23, 1.06)])
+    @Test(.slow, arguments: [(3, 1.03), (6, 1.03), (12, 1.03), (23, 1.06)])
     func `without replicas a join moves little more than it must`(count: Int, limit: Double) {
         let seeds: Range<UInt64> = 1..<6
         let moved = moved(count, replicas: 0, seeds: seeds)
         #expect(moved.join <= limit && moved.leave <= limit, "seeds \(seeds): \(moved)")
     }
 
-    @Test(arguments: [3, 7, 12])
+    @Test(.slow, arguments: [3, 7, 12])
     func `as many zones as owners cost no movement`(count: Int) {
         let seeds: Range<UInt64> = 1..<4
         let moved = moved(count, replicas: 2, seeds: seeds, zones: 3)
@@ -128,7 +129,7 @@ import Testing
     }
 
     /// Placement rates are not proportional to shares, so a join also reorders nodes of unequal weights.
-    @Test(arguments: [4, 9], [1, 2])
+    @Test(.slow, arguments: [4, 9], [1, 2])
     func `unequal weights cost little movement`(count: Int, replicas: Int) {
         let seeds: Range<UInt64> = 1..<4
         let moved = moved(count, replicas: replicas, seeds: seeds, weights: [1000, 1500, 2000])

@@ -2,6 +2,7 @@ import ClusterCore
 import Leases
 import Raft
 import SliceTable
+import TestSupport
 import Testing
 
 @Suite struct `Leases` {
@@ -139,7 +140,7 @@ import Testing
         #expect(watch.isOver(nodeGeneration, voters) == nil)
     }
 
-    @Test func `no generation serves that a leader takes for over`() {
+    @Test(.slow) func `no generation serves that a leader takes for over`() {
         var leaseCount = 0
         for seed in 1...60 as ClosedRange<UInt64> {
             var walk = LeaseWalk(seed: seed)
@@ -150,7 +151,7 @@ import Testing
         #expect(leaseCount > 1000)
     }
 
-    @Test(arguments: LeaseWalk.Lack.allCases)
+    @Test(.slow, arguments: LeaseWalk.Lack.allCases)
     func `without a rule one does`(lack: LeaseWalk.Lack) {
         for seed in 1...300 as ClosedRange<UInt64> {
             var walk = LeaseWalk(seed: seed, lack: lack)

@@ -1,5 +1,6 @@
 import ClusterCore
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -143,7 +144,7 @@ import Testing
     }
 
     /// Each stall is long enough for the member to be marked down.
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    @Test(.slow, arguments: 1...4 as ClosedRange<UInt64>)
     func `a flapping member stays out of the ring after a few returns`(seed: UInt64) {
         var simulator = settled(5, seed: seed, absence: 0)
         var before: [Int] = []

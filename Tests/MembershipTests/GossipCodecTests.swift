@@ -1,5 +1,6 @@
 import ClusterCore
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -207,7 +208,7 @@ enum Samples {
         #expect(try bytes.withUnsafeBytes { try GossipDatagram(decoding: $0) } == datagram)
     }
 
-    @Test func `mutated bytes never trap, and change nothing but by what decodes`() {
+    @Test(.slow) func `mutated bytes never trap, and change nothing but by what decodes`() {
         var random = Xoshiro256(seed: 5)
         var decodedCount = 0
         for _ in 0..<100_000 {
@@ -221,7 +222,7 @@ enum Samples {
         #expect(decodedCount > 1000)
     }
 
-    @Test func `no datagram crashes a member`() {
+    @Test(.slow) func `no datagram crashes a member`() {
         var random = Xoshiro256(seed: 6)
         var simulator = GossipSimulator.cluster(3, seed: 6)
         simulator.run(milliseconds: 3000)

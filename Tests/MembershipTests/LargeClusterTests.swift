@@ -1,5 +1,6 @@
 import ClusterCore
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -71,7 +72,7 @@ import Testing
         #expect(simulator.nodes.allSatisfy { $0.membership?.gossip.isEmpty == true })
     }
 
-    @Test func `nodes that start together come up without waiting for each other's hashes`() {
+    @Test(.slow) func `nodes that start together come up without waiting for each other's hashes`() {
         for seed in 55...57 as ClosedRange<UInt64> {
             var simulator = GossipSimulator.cluster(64, seedCount: 1, seed: seed)
             let time = simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 64) }
@@ -80,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func `simultaneous changes are sent at a limited rate, and still reach all members`() {
+    @Test(.slow) func `simultaneous changes are sent at a limited rate, and still reach all members`() {
         func bytes(_ configuration: MembershipConfiguration) -> (most: UInt64, heldBack: UInt64, isKnown: Bool) {
             var simulator = GossipSimulator.cluster(128, seedCount: 3, seed: 58, configuration: configuration)
             #expect(simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 128) } != nil)

@@ -1,5 +1,6 @@
 import ClusterCore
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -25,7 +26,7 @@ extension MemberTable {
 }
 
 @Suite struct `The member table` {
-    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    @Test(.slow, arguments: 1...5 as ClosedRange<UInt64>)
     func `the table's derived values equal those computed from all members`(seed: UInt64) {
         var random = Xoshiro256(seed: seed)
         var table = MemberTable()
@@ -56,7 +57,7 @@ extension MemberTable {
         }
     }
 
-    @Test func `the derived values stay right while members crash, leave and return`() {
+    @Test(.slow) func `the derived values stay right while members crash, leave and return`() {
         var simulator = GossipSimulator.cluster(40, seedCount: 3, seed: 41)
         for step in 0..<60 {
             let index = step * 7 % 40

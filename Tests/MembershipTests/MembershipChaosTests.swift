@@ -1,4 +1,5 @@
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -44,7 +45,10 @@ import Testing
     }
 
     /// `ops/test` runs all controls, in release; these are caught within a few seeds.
-    @Test(arguments: [GossipControl.noRefutation, .noRepair, .lostGeneration, .deadEvidenceDropped, .anyCluster])
+    @Test(
+        .slow,
+        arguments: [GossipControl.noRefutation, .noRepair, .lostGeneration, .deadEvidenceDropped, .anyCluster]
+    )
     func `without a rule its invariant breaks`(control: GossipControl) {
         for invariant in control.invariants {
             let isCaught = (1...20 as ClosedRange<UInt64>).contains { seed in
@@ -83,7 +87,7 @@ import Testing
         #expect(result.steps.contains(1) && result.steps.contains(38) && result.steps.count < 40)
     }
 
-    @Test func `the failure from a missing rule shrinks to at most three faults`() throws {
+    @Test(.slow) func `the failure from a missing rule shrinks to at most three faults`() throws {
         let control = GossipControl.anyCluster
         let invariant = try #require(control.invariants.first)
         func isBroken(_ seed: UInt64, _ steps: [Int]?) -> Bool {

@@ -1,5 +1,6 @@
 import ClusterCore
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -13,7 +14,7 @@ private func shown(_ values: [Double]) -> String {
 }
 
 @Suite struct `Formation and joining` {
-    @Test(arguments: [1, 2, 3, 5, 9, 16, 32])
+    @Test(.slow, arguments: [1, 2, 3, 5, 9, 16, 32])
     func `nodes with one list of seeds form one cluster`(count: Int) {
         var times: [Double] = []
         for seed in 0..<4 as Range<UInt64> {
@@ -39,7 +40,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.upCount == 1)
     }
 
-    @Test(arguments: [2, 3, 9, 31])
+    @Test(.slow, arguments: [2, 3, 9, 31])
     func `one more node joins within tens of milliseconds`(count: Int) {
         var times: [Double] = []
         for seed in 0..<5 as Range<UInt64> {
@@ -226,9 +227,12 @@ private func shown(_ values: [Double]) -> String {
 }
 
 @Suite struct `Failure and recovery` {
-    @Test(arguments: [
-        (2, 3500.0, 6), (3, 3000.0, 20), (5, 3200.0, 6), (9, 3200.0, 6), (16, 3500.0, 12), (32, 4200.0, 9),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            (2, 3500.0, 6), (3, 3000.0, 20), (5, 3200.0, 6), (9, 3200.0, 6), (16, 3500.0, 12), (32, 4200.0, 9),
+        ]
+    )
     func `a crash is known to all within the benchmarks' times`(count: Int, medianMost: Double, runs: Int) {
         var times: [Double] = []
         for seed in 0..<UInt64(runs) {
@@ -384,7 +388,7 @@ private func shown(_ values: [Double]) -> String {
         }
     }
 
-    @Test(arguments: [(5, 2), (9, 4), (16, 1), (3, 1)])
+    @Test(.slow, arguments: [(5, 2), (9, 4), (16, 1), (3, 1)])
     func `a split heals without an operator`(count: Int, minority: Int) {
         var times: [Double] = []
         for seed in 0..<4 as Range<UInt64> {

@@ -1,5 +1,6 @@
 import ClusterCore
 import RaftSimulation
+import TestSupport
 import Testing
 
 @testable import Raft
@@ -31,7 +32,7 @@ import Testing
         Issue.record("the lack of \(name) is not noticed")
     }
 
-    @Test func `elections finish and leaders stay with syncs of up to 2 s`() {
+    @Test(.slow) func `elections finish and leaders stay with syncs of up to 2 s`() {
         for seed in 1...60 as ClosedRange<UInt64> {
             var scenario = SlowDiskScenario(seed: seed)
             let failure = scenario.run()

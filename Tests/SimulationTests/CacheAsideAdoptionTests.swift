@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -39,7 +40,7 @@ import Testing
         world.runningMembers.flatMap { $0.control.condition(now: world.now($0)).warnings }
     }
 
-    @Test func `it comes on, changes and goes off when all members agree`() throws {
+    @Test(.slow) func `it comes on, changes and goes off when all members agree`() throws {
         let world = world(program: .newest, seed: 71)
         try reload(on, on: [0], in: world)
         world.run(milliseconds: 1000)
@@ -54,7 +55,8 @@ import Testing
         #expect(warnings(in: world) == [] && world.failures == [])
     }
 
-    @Test func `after a hot restart every topology has the cluster's settings, whatever the node's own`() throws {
+    @Test(.slow) func `after a hot restart every topology has the cluster's settings, whatever the node's own`() throws
+    {
         let world = world(program: .newest, seed: 72)
         try reload(on, on: [0, 1], in: world)
         #expect(world.run(atMostMilliseconds: 5000) { isFollowed(on, in: world) })
@@ -72,7 +74,7 @@ import Testing
         #expect(isFollowed(on, in: world) && world.failures == [])
     }
 
-    @Test(arguments: [ClusterVersion.second, .third])
+    @Test(.slow, arguments: [ClusterVersion.second, .third])
     func `before finalization it waits and proposes nothing, and then it comes on by itself`(
         version: ClusterVersion
     ) throws {

@@ -1,6 +1,7 @@
 import ClusterCore
 import Membership
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import ClusterControl
@@ -44,7 +45,7 @@ import Testing
         #expect(alarms == [])
     }
 
-    @Test(arguments: [3, 4])
+    @Test(.slow, arguments: [3, 4])
     func `a rolling restart is a change at every node and every moment`(count: Int) throws {
         let world = try cluster(count)
         for index in 0..<count {
@@ -57,7 +58,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [3, 4])
+    @Test(.slow, arguments: [3, 4])
     func `a drain ends as its plan says, and is one task for all`(count: Int) throws {
         let world = try cluster(count)
         func snapshot(_ index: Int) throws -> ClusterSnapshot {
@@ -86,7 +87,7 @@ import Testing
         }
     }
 
-    @Test func `a pause during a write of the log is no slow disk`() throws {
+    @Test(.slow) func `a pause during a write of the log is no slow disk`() throws {
         let world = try cluster(3)
         let process = try #require(world.nodes[0].process)
         world.nodes[0].syncMilliseconds = 20
@@ -103,7 +104,7 @@ import Testing
         }
     }
 
-    @Test func `a request that was given up counts for five seconds`() throws {
+    @Test(.slow) func `a request that was given up counts for five seconds`() throws {
         let world = try cluster(3)
         let process = try #require(world.nodes[0].process)
         let moment = world.now(process).instant
@@ -114,7 +115,7 @@ import Testing
         #expect(levels == [.degraded, .ok])
     }
 
-    @Test func `a cluster is well, degraded, at risk, down, and well again`() throws {
+    @Test(.slow) func `a cluster is well, degraded, at risk, down, and well again`() throws {
         let world = try cluster(3)
         world.crash(2)
         #expect(reaches(.degraded, world, at: 0))

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import ClusterControl
@@ -51,7 +52,7 @@ private func faults(down: [Int], at seconds: UInt64) -> FaultRecord {
     }
 
     /// The check takes the fence delay from the machines' settings, which the nodes have not reloaded here.
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `a simulated cluster whose failover is too slow fails the run`(isSlow: Bool) {
         var options = WorldOptions(seed: 1)
         (options.nodes, options.clients) = (3, 0)

@@ -1,5 +1,6 @@
 import Membership
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -28,7 +29,7 @@ import Testing
         return try #require(result, "the examination does not end")
     }
 
-    @Test func `where all is well nothing is found, on every node`() throws {
+    @Test(.slow) func `where all is well nothing is found, on every node`() throws {
         let world = world(4, seed: 71)
         for index in 0..<4 { world.start(index) }
         world.settle(within: 30_000)
@@ -45,7 +46,7 @@ import Testing
         #expect(world.failures == [])
     }
 
-    @Test func `the distance of the clocks is what it is`() throws {
+    @Test(.slow) func `the distance of the clocks is what it is`() throws {
         let world = world(3, seed: 72, skewMilliseconds: 60_000)
         for index in 0..<3 { world.start(index) }
         world.settle(within: 30_000)
@@ -58,7 +59,7 @@ import Testing
         }
     }
 
-    @Test func `who is gone is named, and is waited for no longer than it says`() throws {
+    @Test(.slow) func `who is gone is named, and is waited for no longer than it says`() throws {
         let world = world(3, seed: 73)
         for index in 0..<3 { world.start(index) }
         world.settle(within: 30_000)

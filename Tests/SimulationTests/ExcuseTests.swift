@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterControl
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import Simulation
@@ -54,7 +55,7 @@ import Testing
         return world.grant(.errorInFault, to: request)
     }
 
-    @Test func `a fault excuses errors at its node and for its slices, and all only without a quorum`() throws {
+    @Test(.slow) func `a fault excuses errors at its node and for its slices, and all only without a quorum`() throws {
         let (world, ownKey, otherKey) = try settledWorld()
         world.pause(3)
         #expect(excuse(ownKey, at: 0, in: world) == .errorInFault)
@@ -64,7 +65,7 @@ import Testing
         #expect(world.cause(of: FailedRequest(sentAt: world.time, coordinator: world.nodes[0], keys: [])) == .fault)
     }
 
-    @Test func `a lone planned change excuses only a short timeout`() throws {
+    @Test(.slow) func `a lone planned change excuses only a short timeout`() throws {
         let (world, ownKey, otherKey) = try settledWorld()
         world.stop(3)
         #expect(excuse(ownKey, at: 0, in: world) == nil)
@@ -75,7 +76,7 @@ import Testing
         #expect(excuse(ownKey, at: 0, in: world) == .errorInFault)
     }
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `a report of a late replica counts only if it has a cause`(hasCause: Bool) throws {
         let world = try settledWorld().world
         if hasCause { world.slowDisk(3, milliseconds: 200) }
@@ -135,7 +136,7 @@ import Testing
         #expect(world.failures.count == 2)
     }
 
-    @Test(arguments: [("crash n1", false), ("partition n1 | n2", true)])
+    @Test(.slow, arguments: [("crash n1", false), ("partition n1 | n2", true)])
     func `a pair that may split has the excuses of a split only in a partition`(fault: String, isSplit: Bool) throws {
         let start = "nodes=2 partition=auto orderedIDs=true keys=12 pauses=200; moveClients; run 300"
         let outcome = try Schedule("\(start); \(fault); run 7000").scenario.run(seed: 1)

@@ -1,4 +1,5 @@
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -32,7 +33,7 @@ import Testing
         try #require(isSeen, "\(name) is never \(liveness)")
     }
 
-    @Test func `only who is down is forgotten, by all, once`() throws {
+    @Test(.slow) func `only who is down is forgotten, by all, once`() throws {
         let world = world(3, seed: 61)
         #expect(
             world.forget(2, at: 0)
@@ -62,7 +63,7 @@ import Testing
         #expect(world.failures == [])
     }
 
-    @Test func `any node answers for another, and says so where that is silent`() throws {
+    @Test(.slow) func `any node answers for another, and says so where that is silent`() throws {
         let world = world(3, seed: 67)
         func answer(of name: String) throws -> PeerAnswer? {
             let process = try #require(world.nodes[0].process)
@@ -83,7 +84,7 @@ import Testing
         #expect(world.tell(process) { $0.ask(node: "n9", "/", &$1) } == nil)
     }
 
-    @Test func `a re-replication delay that is changed holds for who is away already`() throws {
+    @Test(.slow) func `a re-replication delay that is changed holds for who is away already`() throws {
         let world = world(3, seed: 66)
         for index in 0..<2 {
             let process = try #require(world.nodes[index].process)
@@ -111,7 +112,7 @@ import Testing
         process.control.withMembership(&call) { membership, _, _ in membership.health = health }
     }
 
-    @Test func `who is down is not drained, and the refusal says what to do`() throws {
+    @Test(.slow) func `who is down is not drained, and the refusal says what to do`() throws {
         let world = world(3, seed: 62)
         world.crash(2)
         try awaits(world, .down, of: "n3", at: 0)
@@ -121,7 +122,7 @@ import Testing
         #expect(results.map(\.outcome) == [.refused(.memberDown(name: "n3"))])
     }
 
-    @Test func `one of three forms a cluster at the operator's word, once, and the others join it`() throws {
+    @Test(.slow) func `one of three forms a cluster at the operator's word, once, and the others join it`() throws {
         var options = WorldOptions(seed: 64)
         options.nodes = 3
         options.clients = 0
@@ -147,7 +148,7 @@ import Testing
         #expect(world.failures == [])
     }
 
-    @Test func `the last of three goes on at the operator's word, and takes the others back`() throws {
+    @Test(.slow) func `the last of three goes on at the operator's word, and takes the others back`() throws {
         let world = world(3, seed: 63)
         for lost in [2, 1] {
             world.crash(lost)
@@ -170,7 +171,7 @@ import Testing
         try snapshot(world, index).members.count { $0.desiredSlices > 0 }
     }
 
-    @Test func `two of five at once pause rebalancing, and leave the ring at the operator's word`() throws {
+    @Test(.slow) func `two of five at once pause rebalancing, and leave the ring at the operator's word`() throws {
         var options = WorldOptions(seed: 65)
         options.replicas = 2
         options.clients = 0
@@ -201,7 +202,7 @@ import Testing
         #expect(world.failures == [])
     }
 
-    @Test func `one of three does not pause rebalancing`() throws {
+    @Test(.slow) func `one of three does not pause rebalancing`() throws {
         let world = world(3, seed: 66)
         world.crash(2)
         try awaits(world, .down, of: "n3", at: 0)
@@ -215,7 +216,9 @@ import Testing
 
     /// Each node decides on a rebalance pause by itself. A node that keeps a failed member in its ring for longer hands
     /// off slices differently from the others. That loses no data, and all agree once the pause ends.
-    @Test func `a node that pauses rebalancing alone disagrees with the others for a while, and nothing else`() throws {
+    @Test(.slow) func `a node that pauses rebalancing alone disagrees with the others for a while, and nothing else`()
+        throws
+    {
         var options = WorldOptions(seed: 71)
         options.nodes = 4
         options.clients = 2
@@ -240,7 +243,7 @@ import Testing
         #expect(world.failures == [])
     }
 
-    @Test func `a lone change of the ring shows at once, further ones after a fifth of a second`() throws {
+    @Test(.slow) func `a lone change of the ring shows at once, further ones after a fifth of a second`() throws {
         let world = world(3, seed: 68)
         for _ in 0..<3 { world.start(world.addNode()) }
         let process = try #require(world.nodes[0].process)

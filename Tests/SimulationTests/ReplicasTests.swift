@@ -1,5 +1,6 @@
 import CacheNode
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import Simulation
@@ -28,7 +29,7 @@ import Testing
     }
 
     /// Otherwise a crash of one node right after a pause of another would lose items.
-    @Test(arguments: 0..<3)
+    @Test(.slow, arguments: 0..<3)
     func `who pauses for a moment stays a replica of what nobody writes to`(_ paused: Int) {
         let world = world(clients: 24, seed: 71)
         world.startWorkload()
@@ -50,7 +51,7 @@ import Testing
 
     /// A node that starts a few milliseconds early must not hold all slices alone, or its failure would lose the first
     /// writes.
-    @Test(arguments: [1, 3, 10, 40, 70, 150])
+    @Test(.slow, arguments: [1, 3, 10, 40, 70, 150])
     func `a new cluster has all replicas when it takes clients`(_ milliseconds: UInt64) {
         for late in 0..<2 {
             var options = WorldOptions(seed: 73)
@@ -69,7 +70,7 @@ import Testing
         }
     }
 
-    @Test func `who has nothing new to tell of itself is silent`() {
+    @Test(.slow) func `who has nothing new to tell of itself is silent`() {
         let world = world(clients: 0, seed: 72)
         world.run(milliseconds: 1000)
         let kind = Int(Frame.Kind.report.rawValue)

@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import Simulation
@@ -18,7 +19,7 @@ import Testing
         return world.failures
     }
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `without an order by id, rings of one hash have other owners`(_ isOff: Bool) {
         let failures = failures(isOff ? .without(\.ordersRingByID) : .all) { world in
             _ = world.run(atMostMilliseconds: 5000) { !world.failures.isEmpty }
@@ -26,7 +27,7 @@ import Testing
         #expect(failures.contains { $0.contains("A6") } == isOff, "\(failures)")
     }
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `a drain that hands nothing off is seen`(_ isOff: Bool) {
         let failures = failures(isOff ? .without(\.drainsCompletely) : .all) { world in
             world.settle(within: 30_000)

@@ -1,4 +1,5 @@
 import ClusterCore
+import TestSupport
 import Testing
 
 @testable import SliceTable
@@ -35,7 +36,7 @@ import Testing
         return result
     }
 
-    @Test(arguments: isOptimized ? small + large : small)
+    @Test(.slow, arguments: isOptimized ? small + large : small)
     func `no answer is old, one node serves, and the slice can always be served again`(budget: Budget) {
         var search = SliceSearch()
         let result = search.run(budget)
@@ -43,20 +44,23 @@ import Testing
         print("\(result.worlds) worlds: \(budget)")
     }
 
-    @Test(arguments: [
-        (SliceRules.without(\.resyncsBeforeServing), 3, Budget(writes: 1, crashes: 2, drops: 0)),
-        (.without(\.awaitsRecordedDrop), 2, Budget(writes: 1, crashes: 1, drops: 1)),
-        (.without(\.awaitsProposedReplica), 1, Budget(writes: 1, crashes: 1, drops: 0, adds: 1)),
-        (.without(\.decidesBeforeRelease), 2, Budget(writes: 0, drops: 1, transfers: 1)),
-        (.without(\.returnsToPrevious), 3, Budget(writes: 0, falseEnds: 1, drops: 1, transfers: 1)),
-        (.without(\.checksRevision), 2, Budget(writes: 0, drops: 1, transfers: 1, doubles: 1)),
-        (.without(\.awaitsExpiredLeases), 2, Budget(writes: 0, falseEnds: 1, drops: 0)),
-        (.without(\.clearsAtEmptyStart), 2, Budget(writes: 1, crashes: 1, drops: 1)),
-        (.without(\.ignoresOldStreams), 2, Budget(writes: 1, falseEnds: 1, drops: 1)),
-        (.without(\.ignoresEarlierPrimaries), 3, Budget(writes: 1, crashes: 1, falseEnds: 1, drops: 0)),
-        (.without(\.showsOnlyAcknowledged), 2, Budget(writes: 1, crashes: 1, drops: 0)),
-        (.without(\.onlySoleReplicaReplies), 3, Budget(writes: 1, crashes: 1, drops: 0)),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            (SliceRules.without(\.resyncsBeforeServing), 3, Budget(writes: 1, crashes: 2, drops: 0)),
+            (.without(\.awaitsRecordedDrop), 2, Budget(writes: 1, crashes: 1, drops: 1)),
+            (.without(\.awaitsProposedReplica), 1, Budget(writes: 1, crashes: 1, drops: 0, adds: 1)),
+            (.without(\.decidesBeforeRelease), 2, Budget(writes: 0, drops: 1, transfers: 1)),
+            (.without(\.returnsToPrevious), 3, Budget(writes: 0, falseEnds: 1, drops: 1, transfers: 1)),
+            (.without(\.checksRevision), 2, Budget(writes: 0, drops: 1, transfers: 1, doubles: 1)),
+            (.without(\.awaitsExpiredLeases), 2, Budget(writes: 0, falseEnds: 1, drops: 0)),
+            (.without(\.clearsAtEmptyStart), 2, Budget(writes: 1, crashes: 1, drops: 1)),
+            (.without(\.ignoresOldStreams), 2, Budget(writes: 1, falseEnds: 1, drops: 1)),
+            (.without(\.ignoresEarlierPrimaries), 3, Budget(writes: 1, crashes: 1, falseEnds: 1, drops: 0)),
+            (.without(\.showsOnlyAcknowledged), 2, Budget(writes: 1, crashes: 1, drops: 0)),
+            (.without(\.onlySoleReplicaReplies), 3, Budget(writes: 1, crashes: 1, drops: 0)),
+        ]
+    )
     func `without a rule there is harm`(rule: SliceRules, ownerCount: Int, budget: Budget) throws {
         var search = SliceSearch(rules: rule)
         let result = search.run(budget, ownerCount: ownerCount)
@@ -68,11 +72,17 @@ import Testing
         #expect(search.run(budget, ownerCount: ownerCount).harm == nil)
     }
 
-    @Test(arguments: [
-        (ReplicationRules.without(\.failoverReadsNeedQuorum), 2, Budget(writes: 1, drops: 1, failoverReads: 1)),
-        (.without(\.failoverReadsCompareReplicas), 3, Budget(writes: 1, crashes: 1, drops: 0, failoverReads: 1)),
-        (.without(\.failoverReadsSkipTentative), 2, Budget(writes: 1, crashes: 1, drops: 0, adds: 1, failoverReads: 1)),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            (ReplicationRules.without(\.failoverReadsNeedQuorum), 2, Budget(writes: 1, drops: 1, failoverReads: 1)),
+            (.without(\.failoverReadsCompareReplicas), 3, Budget(writes: 1, crashes: 1, drops: 0, failoverReads: 1)),
+            (
+                .without(\.failoverReadsSkipTentative), 2,
+                Budget(writes: 1, crashes: 1, drops: 0, adds: 1, failoverReads: 1)
+            ),
+        ]
+    )
     func `a read during a failover needs each of its rules`(rules: ReplicationRules, ownerCount: Int, budget: Budget) {
         var search = SliceSearch(readRules: rules)
         #expect(search.run(budget, ownerCount: ownerCount).harm?.hasPrefix("a client reads") == true)

@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -12,7 +13,7 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
 }
 
 @Suite struct HoldOffTests {
-    @Test(arguments: CacheAsideRoute.allCases, ["touch u:1 0\r\n", "gat 300 u:1\r\n", "mg u:1 T0\r\n"])
+    @Test(.slow, arguments: CacheAsideRoute.allCases, ["touch u:1 0\r\n", "gat 300 u:1\r\n", "mg u:1 T0\r\n"])
     func `a value from a hold-off expires with it despite a touch`(route: CacheAsideRoute, touch: String) {
         let rig = makeRig(route, holdOff: 2000)
         let client = rig.client()

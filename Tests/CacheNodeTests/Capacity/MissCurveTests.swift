@@ -1,6 +1,7 @@
 import CacheStore
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -62,7 +63,7 @@ import Testing
 
     private static let itemBytes = 4 << 20
 
-    @Test(arguments: [(0, 0), (20, 0), (0, 0.2)] as [(Int64, Double)])
+    @Test(.slow, arguments: [(0, 0), (20, 0), (0, 0.2)] as [(Int64, Double)])
     func `predictions are close to real stores of those sizes`(ttl: Int64, deleteShare: Double) {
         var predicted: [Double] = []
         let real = MissCurve.factors.map { factor in
@@ -108,7 +109,7 @@ import Testing
         #expect(rig.curve.prediction.reads == 0)
     }
 
-    @Test(arguments: [(0, nil), (0, 0), (1, nil)] as [(Int64, UInt32?)])
+    @Test(.slow, arguments: [(0, nil), (0, 0), (1, nil)] as [(Int64, UInt32?)])
     func `more memory does not save what is flushed`(delay: Int64, tenant: UInt32?) {
         var rig = Rig(itemBytes: Self.itemBytes)
         for _ in 0..<8 {

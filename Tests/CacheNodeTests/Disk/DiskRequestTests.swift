@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -60,7 +61,7 @@ import Testing
         "ma a v D3", "ms a 1 C76 I\r\nx", "md a C77", "md a C78", "md a I T30", "md a x",
     ]
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func `every write does to an item on disk what it does to one in memory`(isForwarded: Bool) throws {
         let (tested, twin) = (Rig(isForwarded: isForwarded), Rig(isForwarded: isForwarded))
         for write in Self.writesThatRead + ["set a 0 0 1\r\nx", "delete a", "ms a 1\r\nx", "md a"] {

@@ -3,6 +3,7 @@ import ClusterCore
 import MemcacheProtocol
 import PeerProtocol
 import SliceTable
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -242,15 +243,18 @@ import Testing
         #expect(rig.isIdle && rig.reader.session.isExportable)
     }
 
-    @Test(arguments: [
-        ("get b a b\r\n", "VALUE b 0 3\r\ntwo\r\nVALUE a 0 3\r\nold\r\nVALUE b 0 3\r\ntwo\r\nEND\r\n"),
-        ("get a\r\nget b\r\n", "VALUE a 0 3\r\nold\r\nEND\r\nVALUE b 0 3\r\ntwo\r\nEND\r\n"),
-        ("get a\r\ndelete a\r\nget a\r\n", "VALUE a 0 3\r\nold\r\nEND\r\nDELETED\r\nEND\r\n"),
-        ("get a\r\nflush_all\r\n", "VALUE a 0 3\r\nold\r\nEND\r\nOK\r\n"),
-        ("mg a s\r\nms a 1\r\nx\r\nmg a s\r\n", "HD s3\r\nHD\r\nHD s1\r\n"),
-        ("mg a s\r\nflush_all\r\n", "HD s3\r\nOK\r\n"),
-        ("mg a v q\r\nmn\r\n", "VA 3\r\nold\r\nMN\r\n"),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            ("get b a b\r\n", "VALUE b 0 3\r\ntwo\r\nVALUE a 0 3\r\nold\r\nVALUE b 0 3\r\ntwo\r\nEND\r\n"),
+            ("get a\r\nget b\r\n", "VALUE a 0 3\r\nold\r\nEND\r\nVALUE b 0 3\r\ntwo\r\nEND\r\n"),
+            ("get a\r\ndelete a\r\nget a\r\n", "VALUE a 0 3\r\nold\r\nEND\r\nDELETED\r\nEND\r\n"),
+            ("get a\r\nflush_all\r\n", "VALUE a 0 3\r\nold\r\nEND\r\nOK\r\n"),
+            ("mg a s\r\nms a 1\r\nx\r\nmg a s\r\n", "HD s3\r\nHD\r\nHD s1\r\n"),
+            ("mg a s\r\nflush_all\r\n", "HD s3\r\nOK\r\n"),
+            ("mg a v q\r\nmn\r\n", "VA 3\r\nold\r\nMN\r\n"),
+        ]
+    )
     func `replies keep their order, and later writes wait`(_ requests: String, _ replies: String) {
         let rig = Rig()
         let early = rig.reader.ask(requests)

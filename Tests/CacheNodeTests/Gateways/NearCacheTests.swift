@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -51,14 +52,14 @@ import Testing
         }
     }
 
-    @Test(arguments: ["get k", "gets a k b", "mg k v f c s t k", "mg k v F4294967295"])
+    @Test(.slow, arguments: ["get k", "gets a k b", "mg k v f c s t k", "mg k v F4294967295"])
     func `the third read takes its value from the gateway, and has the reply of the node`(line: String) throws {
         set("k", large)
         let replies = try ask(line, times: 3)
         #expect(Set(replies) == [TestClient(node).ask(line + "\r\n")] && counters.nearHits == 1)
     }
 
-    @Test(arguments: ["get short", "gat 0 k", "mg k v T0", "mg k s"])
+    @Test(.slow, arguments: ["get short", "gat 0 k", "mg k v T0", "mg k s"])
     func `short values and other reads are not kept`(line: String) throws {
         set("k", large)
         set("short", String(large.prefix(1023)))

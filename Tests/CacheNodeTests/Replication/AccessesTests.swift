@@ -3,6 +3,7 @@ import ClusterCore
 import Glibc
 import PeerProtocol
 import SliceTable
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -230,7 +231,7 @@ import Testing
         return Double(both) / Double(old)
     }
 
-    @Test(.timeLimit(.minutes(5)), arguments: [(1.0, 0.06), (0.8, 0.3)])
+    @Test(.slow, .timeLimit(.minutes(5)), arguments: [(1.0, 0.06), (0.8, 0.3)])
     func `a promoted replica serves what its primary would have served`(_ exponent: Double, _ onceShare: Double) throws
     {
         let share = try shareAfterTakeover(withHints: true, exponent: exponent, onceShare: onceShare)

@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -81,6 +82,7 @@ import Testing
     private static let set = "set k 0 0 1\r\n2\r\n"
 
     @Test(
+        .slow,
         arguments: [false, true],
         [
             (set, "2"), ("append k 0 0 1\r\n2\r\n", "12"), ("incr k 2\r\n", "3"), ("ms k 1 T50 I\r\n2\r\n", "2"),
@@ -102,6 +104,7 @@ import Testing
     }
 
     @Test(
+        .slow,
         arguments: [false, true],
         [
             "set k 0 0 1\r\n1\r\n", "set k 0 -1 1\r\n1\r\n", "delete k\r\n", "replace k 0 0 1\r\n1\r\n", "incr k 1\r\n",

@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -47,12 +48,15 @@ import Testing
         return try #require(try worker.takeForwarded().first)
     }
 
-    @Test(arguments: [
-        ("set k 0 0 1\r\n2\r\n", true), ("replace k 0 0 1\r\n2\r\n", true), ("append k 0 0 1\r\n2\r\n", true),
-        ("prepend k 0 0 1\r\n2\r\n", true), ("incr k 1\r\n", true), ("decr k 1\r\n", true),
-        ("ms k 1 T5 I\r\n2\r\n", true), ("ma k N0\r\n", true), ("add k 0 0 1\r\n2\r\n", false),
-        ("cas k 0 0 1 1\r\n2\r\n", false), ("ms k 1 ME\r\n2\r\n", false), ("touch k -1\r\n", false),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            ("set k 0 0 1\r\n2\r\n", true), ("replace k 0 0 1\r\n2\r\n", true), ("append k 0 0 1\r\n2\r\n", true),
+            ("prepend k 0 0 1\r\n2\r\n", true), ("incr k 1\r\n", true), ("decr k 1\r\n", true),
+            ("ms k 1 T5 I\r\n2\r\n", true), ("ma k N0\r\n", true), ("add k 0 0 1\r\n2\r\n", false),
+            ("cas k 0 0 1 1\r\n2\r\n", false), ("ms k 1 ME\r\n2\r\n", false), ("touch k -1\r\n", false),
+        ]
+    )
     func `after a stall, a closed client's write deletes its key or is dropped`(request: String, deletes: Bool) {
         #expect(ask("set k 0 0 1\r\n1\r\n") == "STORED\r\n")
         probe.isClosed = true
@@ -120,11 +124,14 @@ import Testing
         #expect(probe.count == 0)
     }
 
-    @Test(arguments: [
-        ("set far 0 0 1", 74, true, [RequestFrame.Verb.set]), ("set far 0 0 1", 75, false, [.set]),
-        ("set far 0 0 1", 75, true, [.discard]), ("ms far 1 I C9 MA", 75, true, [.discard]),
-        ("add far 0 0 1", 75, true, []),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            ("set far 0 0 1", 74, true, [RequestFrame.Verb.set]), ("set far 0 0 1", 75, false, [.set]),
+            ("set far 0 0 1", 75, true, [.discard]), ("ms far 1 I C9 MA", 75, true, [.discard]),
+            ("add far 0 0 1", 75, true, []),
+        ]
+    )
     func `a parked write is abandoned if it is overdue and its client has closed`(
         line: String,
         milliseconds: UInt64,
@@ -310,7 +317,7 @@ import Testing
         #expect(try worker.takeForwarded().map(\.verb) == [.discard])
     }
 
-    @Test(arguments: ["set k 0 0 1\r\n1\r\n", "delete k\r\n", "flush_all\r\n"])
+    @Test(.slow, arguments: ["set k 0 0 1\r\n1\r\n", "delete k\r\n", "flush_all\r\n"])
     func `a primary returns a write if its slice was changed after the client may have given up`(change: String) {
         let primary = TestWorker()
         #expect(TestClient(primary).ask("flush_all\r\n") == "OK\r\n")

@@ -1,6 +1,7 @@
 import ClusterCore
 import PeerProtocol
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -111,7 +112,7 @@ import Testing
         #expect(client.session.cork(now: worker.now.instant, hasInput: hasInput) == nil)
     }
 
-    @Test func `responses in random order are returned in the order of the requests`() throws {
+    @Test(.slow) func `responses in random order are returned in the order of the requests`() throws {
         for seed in 1...50 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
             let worker = worker()
@@ -262,11 +263,14 @@ import Testing
 
     // MARK: - Lost links
 
-    @Test(arguments: [
-        "incr far 1\r\n", "decr far 1\r\n", "add far 0 0 1\r\nx\r\n", "replace far 0 0 1\r\nx\r\n",
-        "append far 0 0 1\r\nx\r\n", "prepend far 0 0 1\r\nx\r\n", "cas far 0 0 1 5\r\nx\r\n",
-        "set far 0 0 1\r\nx\r\n", "delete far\r\n", "touch far 5\r\n",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "incr far 1\r\n", "decr far 1\r\n", "add far 0 0 1\r\nx\r\n", "replace far 0 0 1\r\nx\r\n",
+            "append far 0 0 1\r\nx\r\n", "prepend far 0 0 1\r\nx\r\n", "cas far 0 0 1 5\r\nx\r\n",
+            "set far 0 0 1\r\nx\r\n", "delete far\r\n", "touch far 5\r\n",
+        ]
+    )
     func `after a lost link, a write is resent as a recognizable retry`(_ command: String) throws {
         let worker = worker()
         let client = TestClient(worker)

@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -52,7 +53,7 @@ import Testing
         #expect(requests.map(\.peer) == [replica, replica, primary, primary, primary])
     }
 
-    @Test func `the primary is asked unless the replica saves a trip between zones and can answer`() throws {
+    @Test(.slow) func `the primary is asked unless the replica saves a trip between zones and can answer`() throws {
         let disconnected = worker()
         disconnected.disconnect(3)
         let workers = [

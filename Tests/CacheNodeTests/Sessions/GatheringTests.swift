@@ -1,5 +1,6 @@
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -32,7 +33,7 @@ import Testing
         }
     }
 
-    @Test func `gathered requests have the answers that each would have alone`() {
+    @Test(.slow) func `gathered requests have the answers that each would have alone`() {
         for seed in 1...30 as ClosedRange<UInt64> {
             var random = Xoshiro256(seed: seed)
             let crowd = Crowd(TestWorker(), count: BatchKey.countMax)
@@ -61,6 +62,7 @@ import Testing
     }
 
     @Test(
+        .slow,
         arguments: [
             ("get a\r\nget a\r\n", "END\r\nEND\r\n"), ("get a b\r\n", "END\r\n"), ("nonsense\r\n", "ERROR\r\n"),
             ("version\r\n", "VERSION 1.6.45\r\n"), ("incr a x\r\n", "CLIENT_ERROR invalid numeric delta argument\r\n"),

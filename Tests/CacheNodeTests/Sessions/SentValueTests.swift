@@ -1,6 +1,7 @@
 import CacheStore
 import ClusterCore
 import PeerProtocol
+import TestSupport
 import Testing
 
 @testable import CacheNode
@@ -44,7 +45,7 @@ import Testing
         return client
     }
 
-    @Test(arguments: requests, [0, 1, 30, 10_000, 1_000_000])
+    @Test(.slow, arguments: requests, [0, 1, 30, 10_000, 1_000_000])
     func `a client receives the same bytes however much the socket takes`(_ request: String, _ room: Int) {
         let sink = Sink(room: room)
         let client = client(sink)
@@ -77,7 +78,7 @@ import Testing
     }
 
     /// With 20,021 bytes, the socket stops within the end of a text reply.
-    @Test(arguments: forwarded.indices, [0, 1, 30, 20_021, 1_000_000])
+    @Test(.slow, arguments: forwarded.indices, [0, 1, 30, 20_021, 1_000_000])
     func `forwarded values arrive whole and in order however much the socket takes`(_ index: Int, _ room: Int) throws {
         let request = Self.forwarded[index]
         let expected = try replies(to: request.bytes, nil, isReversed: false)
@@ -89,7 +90,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true], [0, 10_000, 1_000_000])
+    @Test(.slow, arguments: [false, true], [0, 10_000, 1_000_000])
     func `a value leaves from its disk record unless a read permit was used`(_ hasUsedPermit: Bool, _ room: Int) {
         let (sink, worker) = (Sink(room: room), TestWorker(clusterVersion: .third, disk: TestDisk()))
         let client = TestClient(worker)
