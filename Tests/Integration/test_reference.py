@@ -13,21 +13,8 @@ import support
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The files that write /metrics.
 METRIC_SOURCES = (
-    "Sources/Node/NodeAdmin/Metrics/Metrics.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+CacheAside.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Clients.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Compression.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Disk.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Files.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Gateways.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Buffers.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Exporter.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Observation.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Outages.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Prediction.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Relays.swift",
-    "Sources/Node/NodeAdmin/Metrics/Metrics+Resync.swift",
-    "Sources/Admin/AdminServer/AdminGate.swift",
+    *ROOT.glob("Sources/Node/NodeAdmin/Metrics/*.swift"),
+    ROOT / "Sources/Admin/AdminServer/AdminGate.swift",
 )
 
 
@@ -40,7 +27,7 @@ class ReferenceTest(unittest.TestCase):
 
     def test_the_metrics_page_lists_every_metric_in_the_source(self) -> None:
         # The page comes from a scrape, which misses a metric whose feature is disabled in the scraped cluster.
-        source = "".join((ROOT / name).read_text() for name in METRIC_SOURCES)
+        source = "".join(path.read_text() for path in METRIC_SOURCES)
         defined = set(re.findall(r'(?:"|# HELP )((?:henge|memcached|process)_\w+)', source))
         listed = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE))
         # Those that only a gateway serves are on its own page.

@@ -10,9 +10,10 @@ import support
 from harness import disk, nodes
 from harness.memory_watch import MIB
 from harness.nodes import Cluster
+from released.directories import PASSWORD
 from stored_items import BatchClient
 from test_hot_restart import HotRestarts
-from test_users import PASSWORD, Users
+from test_users import Users
 
 MEMORY_BYTES = 16 * MIB
 FLOOD_VALUE_BYTES = 6000
@@ -105,7 +106,8 @@ class ChangeTest(HotRestarts):
 
 class TenantTest(Users):
     def test_a_quiet_tenant_keeps_its_items_and_the_reports_show_both(self) -> None:
-        self.add_teams()
+        for team in ("shop", "blog"):
+            self.edit("add", team, "--tenant", team, password=PASSWORD)
         arguments = ("--users-file", str(self.file), "--reserve", "tenant:blog=25%")
         cluster = self.cluster(1, memory=str(MEMORY_BYTES), arguments=arguments)
         store_sessions(cluster, "blog")

@@ -14,7 +14,7 @@ from released import interfaces
 # For every setting, a value that is not its default. They are valid together. Those of one type differ where they can,
 # so that swapped settings show.
 VALUES = dict(
-    word.split("=")
+    word.split("=", 1)
     for word in """
     name=n7 data-dir=/srv/n7 workers=5 zone=r2 weight=2.125 witness=true client.listen=127.0.0.7,[::1]:99
     client.listen-tls=127.0.0.6 client.tls-certificate=/c.pem client.tls-key=/k.pem client.tls-client-ca=/ca.pem
