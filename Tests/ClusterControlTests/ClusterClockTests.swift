@@ -127,6 +127,22 @@ import Testing
         #expect(voters.clocks[0].setting.pausedMilliseconds == 400)
     }
 
+    @Test(arguments: [(500, 500), (-year, 2000)] as [(Int64, Int64)])
+    func `a founder that has heard three of five voters takes the earliest plausible time`(error: Int64, offset: Int64)
+    {
+        var voters = Voters([3800, 2000, error, -1000, -3600])
+        for index in 0..<3 { _ = voters.read(index) }
+        for index in 1..<3 {
+            _ = voters.clocks[0].hear(
+                voters.clocks[index].stamp,
+                from: NodeID(high: 0, low: UInt64(index)),
+                voters: ClusterClock.Voters(count: 5, includesSelf: true),
+                leaseUntil: Instant(nanoseconds: 0)
+            )
+        }
+        #expect(voters.offsets[0] == offset)
+    }
+
     @Test(arguments: [year, -year]) func `founders take the median`(error: Int64) {
         var voters = Voters([error, 0, 0])
         voters.run()

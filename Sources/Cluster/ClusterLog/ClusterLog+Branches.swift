@@ -50,6 +50,15 @@ struct Branching: Sendable {
         lastTurn = now
         nextCall = now
     }
+
+    /// Returns whether a pause has outlasted the lease, so that the others may have forked the log.
+    mutating func notePause(_ milliseconds: UInt64, _ configuration: ClusterLogConfiguration) -> Bool {
+        guard configuration.branchMilliseconds != nil, milliseconds >= configuration.leases.leaseMilliseconds else {
+            return false
+        }
+        isForlorn = true
+        return true
+    }
 }
 
 /// Describes a node's join of an existing log.
@@ -104,10 +113,7 @@ extension ClusterLog {
             if isDue { askStrangers(&effects) }
         }
         guard let branchMilliseconds = configuration.branchMilliseconds else { return }
-        if mayBranch, now.milliseconds(since: branching.lastTurn) >= configuration.leases.leaseMilliseconds {
-            branching.isForlorn = true
-            inquire(now)
-        }
+        if mayBranch, branching.notePause(now.milliseconds(since: branching.lastTurn), configuration) { inquire(now) }
         branching.lastTurn = now
         if leaseGiven > now { branching.isForlorn = false }
         if !mayBranch, branching.inquiry != nil {

@@ -530,7 +530,8 @@ package struct ClusterLog: ~Copyable, Sendable {
     }
 
     /// Drops the lease and the pings in flight, since more time may have passed than the clock shows.
-    package mutating func voidLease(now: Instant) {
+    package mutating func voidLease(pausedMilliseconds: UInt64, now: Instant) {
+        if mayBranch, branching.notePause(pausedMilliseconds, configuration) { inquire(now) }
         lease.void()
         leaseGiven = min(leaseGiven, now)
         renewLease()

@@ -75,6 +75,8 @@ package struct ClusterClock: Sendable {
     /// Whether this node's time is well ahead of most other voters', as after a correction that it has missed. An expiry time
     /// from here then lasts longer at the replicas.
     package private(set) var isAhead = false
+    /// What the wall clock had gained when `voidLease` was last returned. A correction by the voters does not count.
+    package private(set) var lastPauseMilliseconds: UInt64 = 0
     private var rules: ClusterRules = .all
     /// The origin of the wall clock when it last changed; nil before the first reading.
     private var wallOrigin: Int64?
@@ -135,7 +137,7 @@ package struct ClusterClock: Sendable {
         guard abs(origin - previous) > Self.tickMilliseconds else { return .none }
         acceptWallClock()
         setting.pausedMilliseconds += UInt64(clamping: origin - previous)
-        return origin - previous > Self.pauseMilliseconds ? notePause(leaseUntil: leaseUntil) : .publish
+        return origin - previous > Self.pauseMilliseconds ? notePause(origin - previous, leaseUntil) : .publish
     }
 
     private mutating func acceptWallClock() {
@@ -150,8 +152,9 @@ package struct ClusterClock: Sendable {
         setting.floorMilliseconds = (1...Self.holdMillisecondsMax).contains(back) ? checkpointMilliseconds : 0
     }
 
-    private mutating func notePause(leaseUntil: Instant) -> Action {
+    private mutating func notePause(_ milliseconds: Int64, _ leaseUntil: Instant) -> Action {
         guard rules.detectsPauses else { return .publish }
+        lastPauseMilliseconds = UInt64(milliseconds)
         setting.voidLeaseUntil = max(setting.voidLeaseUntil, leaseUntil)
         // These origins refer to the monotonic clock before it paused.
         samples.removeAll()
@@ -190,7 +193,7 @@ package struct ClusterClock: Sendable {
         setting.origin += correction
         if !hasServed { holdAtCheckpoint() }
         setting.pausedMilliseconds += UInt64(clamping: correction)
-        return correction > Self.lagMilliseconds && leaseUntil > instant ? notePause(leaseUntil: leaseUntil) : .publish
+        return correction > Self.lagMilliseconds && leaseUntil > instant ? notePause(0, leaseUntil) : .publish
     }
 
     /// After a restart or a step back, a voter's earlier stamps no longer count.
@@ -212,8 +215,10 @@ package struct ClusterClock: Sendable {
     private func target(_ voters: Voters) -> Int64 {
         let own = (samples.map(\.own) + (voters.includesSelf ? [ownOrigin] : [])).sorted()
         let served = samples.compactMap(\.cluster) + (hasServed ? [setting.origin] : [])
-        // Of two new nodes the earlier one counts, because a later correction forwards is the cheaper one.
-        let latest = served.max() ?? own[(own.count - 1) / 2]
+        // New nodes take the earliest plausible time. The voters that they have not heard yet may lower the median, and a
+        // correction forwards is the cheaper one.
+        let median = own[(own.count - 1) / 2]
+        let latest = served.max() ?? own.first { median - $0 <= Self.holdMillisecondsMax } ?? median
         let majority = max(voters.count, own.count) / 2 + 1
         guard own.count >= majority else { return latest }
         return min(max(latest, own[own.count - majority]), own[majority - 1])

@@ -21,7 +21,7 @@ extension ControlPlane {
             // read permit until the next lease, which waits for this command.
             call.send(.voidReadPermits(at: now))
             call.effects.append(.adjustClock(clock.setting))
-            localLog.log.voidLease(now: now)
+            localLog.log.voidLease(pausedMilliseconds: clock.lastPauseMilliseconds, now: now)
             refreshLease(&call)
         case .steppedBack(let milliseconds):
             // Expired items would return and the others would outlive their time to live. Workers keep the old time until
