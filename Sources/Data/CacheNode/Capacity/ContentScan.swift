@@ -94,7 +94,7 @@ package struct ContentScan: Sendable {
         let all = shards.storeStatistics()
         let memoryBytes = bytes * Double(all.bytes) / Double(max(1, all.bytes + all.diskBytes))
         (self.rule, servedSlices, strideBytes) = (rule, sizes.count, max(1, memoryBytes / Self.valuesWanted))
-        dictionariesMax = shards.withShard(0) { $0.store.statistics.compression.dictionariesMax }
+        dictionariesMax = shards.dictionariesMax
         sizes.removeAll { $0.items == 0 }
         let cost = sizes.reduce(0) { $0 + min($1.items, Self.sliceItemsMax) }
         let wanted = Double(sizes.count * Self.itemsMax) / Double(max(1, cost))

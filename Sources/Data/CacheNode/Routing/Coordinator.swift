@@ -120,8 +120,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         outages.suspect(peer, routes, now)
         for id in requests.identifiers {
             guard let request = requests[id], case .forwarded(let asked) = request.pointee.state else { continue }
-            // It may have been the replica that was to answer.
-            if asked == peer || request.pointee.isAnswerable { repeatLost(id, request, now) }
+            // It may have been the replica that was to answer. If that was no owner, `isUnanswered` causes the retry.
+            let isReplica = routes.topology.desiredOwners(of: request.pointee.slice).contains(peer)
+            if asked == peer || (isReplica && request.pointee.isAnswerable) { repeatLost(id, request, now) }
         }
     }
 

@@ -18,6 +18,8 @@ package struct DiskWatch: Sendable {
     private static let pauseMilliseconds: UInt64 = 2000
 
     private var samples: [Sample] = []
+    /// Whether the last interval was a pause. A write that spanned it ends in the next one, which is left out too.
+    private var endsWithPause = false
     private var evidence = DiskEvidence()
 
     package init() {}
@@ -32,9 +34,8 @@ package struct DiskWatch: Sendable {
     }
 
     mutating func note(_ last: Sample) -> DiskEvidence {
-        if let before = samples.last, last.time.milliseconds(since: before.time) > Self.pauseMilliseconds {
-            samples = []
-        }
+        let isPause = samples.last.map { last.time.milliseconds(since: $0.time) > Self.pauseMilliseconds } == true
+        if exchange(&endsWithPause, with: isPause) || isPause { samples = [] }
         samples = samples.suffix(Self.intervalCount) + [last]
         guard samples.count > Self.faultyIntervalsMin, let first = samples.first else { return evidence }
         let failedCount = zip(samples, samples.dropFirst()).count { old, new in

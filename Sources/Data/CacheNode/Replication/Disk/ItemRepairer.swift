@@ -15,7 +15,8 @@ import SliceTable
 
 /// Fetches a shard's lost items from other nodes, and supplies theirs.
 struct ItemRepairer {
-    /// A replica that has been dropped for being late still has the item, and one that resyncs may. They are asked only so often.
+    /// A replica that has been dropped for being late still has the item, and one that resyncs may. They are asked only so
+    /// often on one stream.
     private static var attemptsOutOfSync: Int { 10 }
 
     private var repairs = ItemRepairs()
@@ -62,8 +63,8 @@ struct ItemRepairer {
         // A replica would deny having a write that is still on its way.
         let oldestPending = core.slice(ofKey: hash).answers.first?.version ?? .max
         guard let repair = repairs[item], repair.dueAt <= now.instant, item.version < oldestPending else { return true }
-        repairs.noteRequest(hash, now: now.instant)
         let (peer, stream) = sources[repair.attempts % sources.count]
+        repairs.noteRequest(hash, on: stream, now: now.instant)
         guard let stream else { return true }
         let request = RepairFrame(.request, stream: stream, InventoryEntry(hash: hash, version: item.version))
         turn.send(to: .peer(peer)) { request.append(to: &$0) }
@@ -116,7 +117,10 @@ struct ItemRepairer {
     ) -> Bool {
         guard core.store.repairsLostItems, core.configuration.rules.repairsAwaitAbsentReplicas else { return false }
         if isNeeded, now >= core.peers.restartAwaitedUntil { return false }
-        return core.placement.hasOtherOwner(Slice.index(of: item.hash), except: repairs[item]?.lacking ?? [])
+        let (lacking, peers) = (repairs[item]?.lacking ?? [], core.peers)
+        return core.placement.hasOtherOwner(Slice.index(of: item.hash)) {
+            !lacking.contains($0) && !(isNeeded && peers[$0]?.hasFailed == true)
+        }
     }
 
     /// Whether this node serves the slice, or prepares to.
@@ -137,8 +141,8 @@ struct ItemRepairer {
         for replica in awaited {
             sources.append((core.peers[slot: replica].number, streams.first { $0.replica == replica }?.id))
         }
-        if repair?.attempts ?? 0 < Self.attemptsOutOfSync {
-            for stream in streams where !awaited.contains(stream.replica) { sources.append((stream.peer, stream.id)) }
+        for stream in streams where !awaited.contains(stream.replica) {
+            if repair?.requests[stream.id] ?? 0 < Self.attemptsOutOfSync { sources.append((stream.peer, stream.id)) }
         }
         return sources.filter { repair?.lacking.contains($0.peer) != true }
     }

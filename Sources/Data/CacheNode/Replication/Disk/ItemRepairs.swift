@@ -10,6 +10,8 @@ struct ItemRepairs {
         /// When the next request may be sent.
         fileprivate(set) var dueAt = Instant(nanoseconds: 0)
         fileprivate(set) var attempts = 0
+        /// The requests that were sent on each stream. Looked up only.
+        fileprivate(set) var requests: [UInt64: Int] = [:]
         /// The nodes that do not have it.
         fileprivate(set) var lacking: [PeerNumber] = []
     }
@@ -41,7 +43,8 @@ struct ItemRepairs {
 
     mutating func end(_ hash: UInt64) { bytes -= repairs.removeValue(forKey: hash)?.item.bytes ?? 0 }
 
-    mutating func noteRequest(_ hash: UInt64, now: Instant) {
+    mutating func noteRequest(_ hash: UInt64, on stream: UInt64?, now: Instant) {
+        if let stream { repairs[hash]?.requests[stream, default: 0] += 1 }
         repairs[hash]?.attempts += 1
         repairs[hash]?.dueAt = now.advanced(byMilliseconds: Self.retryMilliseconds)
     }

@@ -46,11 +46,11 @@ struct DesiredPlacement {
         return (0..<desired.ownerCount).contains { peers.contains(desired.owners[slice * desired.ownerCount + $0]) }
     }
 
-    /// Whether the ring puts the slice on a member other than this node and these.
-    func hasOtherOwner(_ slice: Int, except peers: [PeerNumber]) -> Bool {
+    /// Whether the ring puts the slice on another member that meets a condition.
+    func hasOtherOwner(_ slice: Int, where condition: (PeerNumber) -> Bool) -> Bool {
         guard let desired else { return false }
         let owners = desired.owners[(slice * desired.ownerCount)..<((slice + 1) * desired.ownerCount)]
-        return owners.contains { $0 != desired.own && !peers.contains($0) }
+        return owners.contains { $0 != desired.own && condition($0) }
     }
 
     /// The slices whose owners differ between two rings by more than members that the table does not name. Nil stands for all.

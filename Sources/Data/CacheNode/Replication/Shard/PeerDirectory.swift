@@ -15,6 +15,8 @@ struct PeerDirectory: Sendable {
         var unreachableSince: Instant?
         /// It has announced its shutdown. Its replicas still count, but it gets no new slices.
         var isStopping: Bool
+        /// It was reachable, and has become unreachable without announcing a shutdown.
+        var hasFailed: Bool
         /// When one of its replicas was last late.
         var lateAt: Instant?
         /// Whether it counted as late at the last timer tick.
@@ -115,7 +117,8 @@ struct PeerDirectory: Sendable {
             slot: slot,
             isReachable: isReachable,
             unreachableSince: isReachable ? nil : known?.unreachableSince ?? now,
-            isStopping: isStopping
+            isStopping: isStopping,
+            hasFailed: !isReachable && !isStopping && known.map { $0.isReachable || $0.hasFailed } == true
         )
         refresh(peer)
         return true

@@ -218,6 +218,9 @@ package final class ShardTable: @unchecked Sendable {
         return share
     }
 
+    /// How many tenants can have a dictionary. All shards have the same limit.
+    var dictionariesMax: Int { withShard(0) { $0.store.statistics.compression.dictionariesMax } }
+
     package func storeStatistics() -> StoreStatistics {
         var statistics = StoreStatistics()
         withEach { statistics.add($0.store.statistics) }
