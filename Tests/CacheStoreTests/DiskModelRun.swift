@@ -169,11 +169,7 @@ final class DiskModelRun {
         self[hash].items[key] = nil
     }
 
-    private static func brief(_ entry: Entry?) -> String {
-        guard var entry else { return "nothing" }
-        let count = exchange(&entry.value, with: []).count
-        return "\(entry) with \(count) bytes"
-    }
+    private static func brief(_ entry: Entry?) -> String { entry?.description ?? "nothing" }
 
     private func compareAll(mayBeLost: (UInt64) -> Bool = { _ in false }) throws {
         let faults = tier.store.faults()
@@ -309,7 +305,10 @@ final class DiskModelRun {
             guard let version = self[hash].items[key]?.version else { return }
             let eviction = Eviction(hash: hash, version: version)
             let result = shard.pointee.evict(eviction, keepsRead: true, isRecorded: false, now: now)
-            if result == .kept { return try compare(key) }
+            if result == .kept {
+                adoptFetchedBits(of: [key])
+                return try compare(key)
+            }
         }
         self[hash].items[key] = nil
         try compare(key)
@@ -446,7 +445,7 @@ final class DiskModelRun {
             let next = TieredStore.configuration(scenario.disk, segments: 16 + 12 * shards + draw(8))
             try tier.restart(next, copyingTo: shards)
             note(.copied)
-            adoptFetchedBits()
+            adoptFetchedBits(of: stream.keys)
         case 3:
             try tier.restart { tier.disk.file = Array(repeating: 0, count: scenario.disk.fileBytes) }
             try check(tier.diskStatistics.start == .discarded && tier.store.stubs.isEmpty, "a blank file is used")
@@ -462,9 +461,10 @@ final class DiskModelRun {
         try compareAll { onDisk.contains($0) ? isDiscarded : kind == 1 }
     }
 
-    /// Only the index records that an item on disk was read, and a copy or a crash loses the index.
-    private func adoptFetchedBits() {
-        for key in stream.keys {
+    /// Only the index records that an item on disk was read. A copy or a crash loses the index, and an item spends a read
+    /// on overruling a replica's eviction.
+    private func adoptFetchedBits(of keys: [[UInt8]]) {
+        for key in keys {
             let hash = Self.hasher(key)
             tier.withRecord(hash) { record in
                 guard let item = tier.shard(hash).pointee.item(in: record, now: now), item.key.elementsEqual(key) else {
@@ -501,7 +501,7 @@ final class DiskModelRun {
             shard.pointee.flush(slice: slice, version: row.flushVersion)
             shard.pointee.scheduleFlush(slice: slice, atUnixMilliseconds: row.flushAt)
         }
-        adoptFetchedBits()
+        adoptFetchedBits(of: stream.keys)
         for key in stream.keys {
             let (hash, shard) = (Self.hasher(key), tier.shard(Self.hasher(key)))
             try relieve()

@@ -35,7 +35,7 @@ import Testing
         try run(.faulty(seed: seed, shards: shards), reaching: Self.common + faults)
     }
 
-    @Test(arguments: [(0, "is there, and"), (1, "is there, and"), (2, "is lost")])
+    @Test(arguments: [(0, "is there, and"), (1, "are counted"), (2, "is lost")])
     func `the comparison fails without a rule`(rule: Int, symptom: String) {
         var scenario = rule == 2 ? DiskModelRun.Scenario.faulty(seed: 21, shards: 1) : .roomy(seed: 21, shards: 1)
         scenario.rules = .without([\.copiesOnlyLiveRecords, \.countsStubsInSlices, \.reportsUnreadableItems][rule])

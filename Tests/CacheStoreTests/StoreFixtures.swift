@@ -13,7 +13,14 @@ struct Entry: Hashable {
     var metaFlags: MetaFlags = []
 }
 
-extension Entry {
+extension Entry: CustomStringConvertible {
+    /// Without the value, which would hide the rest of a failure's message.
+    var description: String {
+        "\(String(decoding: key, as: UTF8.self)) with \(value.count) bytes, hash \(KeyHash.hash(value)), flags \(flags), "
+            + "expiry \(expiry), version \(version), unique \(unique), meta flags \(metaFlags.rawValue)"
+            + (isTombstone ? ", a tombstone" : "")
+    }
+
     init(_ view: ItemView) {
         self.init(
             key: Array(view.key),

@@ -116,7 +116,7 @@ import Testing
         let original = try layers.resolve()
         let values = [
             "3", "2s", "true", "debug", "16M", "127.0.0.1:7", "1.3", "tcp", "safe", "nearest", "drain", "32", "lz4",
-            "false",
+            "false", "keep", "sessions=10%",
         ]
         for setting in SettingsTable.all {
             var isApplied = false

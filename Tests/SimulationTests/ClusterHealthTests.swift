@@ -92,8 +92,8 @@ import Testing
         let process = try #require(world.nodes[0].process)
         world.nodes[0].syncMilliseconds = 20
         world.crash(2)
-        let isWriting = world.run(atMostMilliseconds: 5000) { process.lastSyncEnd > world.time }
-        try #require(isWriting)
+        for _ in 0..<5000 where process.lastSyncEnd <= world.time { world.run(milliseconds: 1) }
+        try #require(process.lastSyncEnd > world.time)
         world.pause(0)
         world.run(milliseconds: 1500)
         world.resume(0)

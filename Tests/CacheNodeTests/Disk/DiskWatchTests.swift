@@ -26,6 +26,14 @@ import Testing
         }
     }
 
+    @Test(arguments: 2...8) func `a write that spans a pause of the process does not count`(intervals: Int) {
+        let result = evidence(intervals: intervals) { interval, sample in
+            if interval == 1 { sample.time = sample.time.advanced(byMilliseconds: 3000) }
+            if interval == 2 { sample.log.writeNanoseconds += 3_000_000_000 }
+        }
+        #expect(result.busyPercent == 0)
+    }
+
     @Test func `errors count only while they go on, and only at a minority`() {
         let (idle, failing) = (evidence { _, _ in }, evidence { $1.unreadableItems += 1 })
         #expect(idle == DiskEvidence())

@@ -118,7 +118,11 @@ extension ControlPlane {
             withLog(&call) { $0.handOffLead(now: $1, effects: &$2) }
             tickSoon(call.now.instant)
             advanceLifecycle(&call)
-        case .closeClients: call.effects.append(.closeClients)
+        case .closeClients:
+            call.effects.append(.closeClients)
+            // Once this node has left, the others ignore it. `DrainPlan` expects the first voter to take over.
+            guard membership.ownRecord.lifecycle == .draining else { break }
+            withLog(&call) { [quarantinedNodes] in $0.handOffLead(avoiding: quarantinedNodes, now: $1, effects: &$2) }
         case .stepBack:
             refreshLease(&call)
             endOwnGeneration(&call)

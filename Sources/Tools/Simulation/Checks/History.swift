@@ -390,6 +390,9 @@ final class History {
         if life.isVoid { failOutsideSplit(life.invoked, "c\(key) is \(value), whose start was refused") }
         checkReturn(of: "c\(key)", storedBy: life.made, command)
         checkFlushes(of: "c\(key)", madeBy: life.made, command)
+        // The numbers do not order the lives: an `add` can wait at a paused node while a later one is made and flushed.
+        let seenAt = all.filter { $0.value.map { $0 / 1_000_000 * 1_000_000 } == base }.map(\.completed).min()
+        let newerBases = counters[key, default: []].filter { $0.invoked > min(life.made, seenAt ?? .max) }.map(\.base)
         var possible: UInt64 = 0
         var certain: UInt64 = 0
         for other in all {
@@ -400,7 +403,7 @@ final class History {
             guard !other.isVoid else { continue }
             if let known = other.value {
                 guard known / 1_000_000 * 1_000_000 == base else {
-                    if known > value, other.completed < command.invoked {
+                    if newerBases.contains(known / 1_000_000 * 1_000_000), other.completed < command.invoked {
                         failOutsideSplit(command.invoked, "STALE: c\(key) is \(value) after \(known) was answered")
                     }
                     continue

@@ -31,7 +31,8 @@ struct SickMachines {
     /// The voters need four outages, and may have missed the first. The next one shows that they are over.
     private static let flapCountMin = 6
 
-    /// These four are looked up only.
+    /// These five are looked up only.
+    private var lossTimes: [Int: UInt64] = [:]
     private var portDownTimes: [Int: [UInt64]] = [:]
     private var present: [Int: Sickness] = [:]
     private var unplugged: Set<Int> = []
@@ -77,6 +78,13 @@ struct SickMachines {
         bytes > Self.packetBytesMax && source != target
             && (self[source] == .largePackets || self[target] == .largePackets)
     }
+
+    mutating func noteLoss(_ source: Int, _ target: Int, at time: UInt64) {
+        (lossTimes[source], lossTimes[target]) = (time, time)
+    }
+
+    /// A wrong MTU has no effect until a full-size packet is sent.
+    func hasLostPacket(_ index: Int, since start: UInt64) -> Bool { lossTimes[index].map { $0 >= start } ?? false }
 
     /// In nanoseconds; 0 unless the segment is lost at first.
     func delay(to target: Int, using random: inout Xoshiro256) -> UInt64 {

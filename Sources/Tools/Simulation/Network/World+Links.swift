@@ -168,9 +168,9 @@ extension World {
         let source = toOpener ? connection.target : connection.opener.node.index
         let target = toOpener ? connection.opener.node.index : connection.target
         let isHeld = toOpener ? !connection.atOpener.held.isEmpty : !connection.atAcceptor.held.isEmpty
-        if isBlocked(connection, source, target) || network.sick.loses(bytes: bytes.count, source, target) || isHeld
-            || nodes[target].isPoweredOff
-        {
+        let isLost = network.sick.loses(bytes: bytes.count, source, target)
+        if isLost { network.sick.noteLoss(source, target, at: time) }
+        if isBlocked(connection, source, target) || isLost || isHeld || nodes[target].isPoweredOff {
             if toOpener { connection.atOpener.held.append(bytes) } else { connection.atAcceptor.held.append(bytes) }
             startPatience(connection, atOpener: !toOpener)
             return

@@ -1,12 +1,13 @@
 // Scenarios of outages that last longer than any failover.
 
 extension Scenario {
-    private static func scripted(_ name: String, gateways: Int) -> Scenario {
-        var scenario = Scenario(name, nodes: 3, workers: 2, OutageRace.allCases.map(Step.outageRace))
-        (scenario.gateways, scenario.clients) = (gateways, 0)
-        scenario.load.hasSessions = true
-        return scenario
+    /// Each race has a cluster of its own. In a series, n1 would be quarantined as flapping.
+    static let outages = OutageRace.allCases.flatMap { race in
+        [(0, "node"), (1, "gateway")].map { gateways, place in
+            var scenario = Scenario("outage at a \(place): \(race)", nodes: 3, workers: 2, [.outageRace(race)])
+            (scenario.gateways, scenario.clients) = (gateways, 0)
+            scenario.load.hasSessions = true
+            return scenario
+        }
     }
-
-    static let outages = [scripted("outages at a node", gateways: 0), scripted("outages at a gateway", gateways: 1)]
 }

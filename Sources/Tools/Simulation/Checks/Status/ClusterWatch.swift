@@ -62,9 +62,16 @@ final class ClusterWatch {
         guard let lostVersion, process.disk?.disk.hasHadFault == true, process.control.clusterVersion >= .fourth,
             let other = world.runningMembers.first(where: {
                 $0 !== process && keepsThroughRestart(hash, lostVersion, $0)
+                    && hasWorkingPath(process.node.index, $0.node.index)
             })
         else { return }
         world.fail("ITEMS: \(process.node.name) has evicted an unreadable item that \(other.node.name) still has")
+    }
+
+    /// To a node, a peer behind a faulty path looks like one that has crashed.
+    private func hasWorkingPath(_ one: Int, _ other: Int) -> Bool {
+        !world.network.isBlocked(one, other) && !world.network.isBlocked(other, one)
+            && ![one, other].contains { if case .sick = faults[$0] { true } else { false } }
     }
 
     /// Whether a planned restart is all that keeps the process from supplying the item.
@@ -287,6 +294,9 @@ final class ClusterWatch {
             {
                 return false
             }
+            // Without that, the clients' delays are those of another sick node.
+            let hasLostPacket = world.network.sick.hasLostPacket(culprit.machine, since: faults.since(culprit.machine))
+            if sickness == .largePackets, !hasLostPacket { return false }
             let voters = condition.members.filter { $0.isVoter && $0.name != member.name }
             let healthy = voters.count { voter in
                 world.members.contains { $0.name == voter.name && faults[$0.index] == nil }
