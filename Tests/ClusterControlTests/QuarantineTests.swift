@@ -72,6 +72,16 @@ import Testing
         #expect(board.isEmpty)
     }
 
+    @Test(arguments: 0...2) func `a suspect that two others name makes room for the next`(othersCount: Int) {
+        var (board, report) = (HealthBoard(), SicknessReport())
+        report.suspect = nodes[3]
+        for sender in nodes[1...].prefix(othersCount) { board.note(report, from: sender, now: time(0)) }
+        board.noteLate(nodes[4], now: time(0))
+        for _ in 0..<100 { board.noteLate(nodes[3], now: time(0)) }
+        let own = board.report(of: nodes[0], findings: [], disk: DiskEvidence(), now: time(0))
+        #expect(own?.suspect == nodes[othersCount < 2 ? 3 : 4])
+    }
+
     @Test func `a failing disk counts beside idle ones`() {
         var (board, report) = (HealthBoard(), SicknessReport())
         report.disk.isFailing = true

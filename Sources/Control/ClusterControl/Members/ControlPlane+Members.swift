@@ -43,12 +43,9 @@ extension ControlPlane {
         refreshRing(&call)
         refreshLogMembers(&call)
         publisher.invalidate()
-        call.effects.append(
-            .remember(
-                sawThree: membership.ownRecord.sawThree,
-                peers: members.compactMap { $0.id == log.id ? nil : $0.cluster }
-            )
-        )
+        // The clone of a pair's only voter needs no other node to serve, so it must call the original.
+        let remembered = members.filter { $0.id != log.id || members.count == 2 }.map(\.cluster)
+        call.effects.append(.remember(sawThree: membership.ownRecord.sawThree, peers: remembered))
     }
 
     /// The present generations of all members, by their numbers.

@@ -29,6 +29,10 @@ struct HealthBoard: Sendable {
 
     /// A member was silent while it owed this node a response or an acknowledgement.
     mutating func noteLate(_ node: NodeID, now: Instant) {
+        // A member that is always late must leave room for others.
+        if lateAnswers.count(where: { $0.node == node }) == Self.lateAnswersMax / 2 {
+            lateAnswers.firstIndex { $0.node == node }.map { _ = lateAnswers.remove(at: $0) }
+        }
         if lateAnswers.count == Self.lateAnswersMax { lateAnswers.removeFirst() }
         lateAnswers.append((node, now))
     }
@@ -55,7 +59,10 @@ struct HealthBoard: Sendable {
         diskFailures = diskFailures.filter { now.milliseconds(since: $0.value) < Self.diskFailureMilliseconds }
         saturations.removeAll { now.milliseconds(since: $0.at) >= Self.saturationMilliseconds }
         var report = SicknessReport()
-        report.suspect = Self.ranked(lateAnswers.map(\.node)).first
+        // If all members named the worst one, a distant or sick member would hide every other.
+        let named = entries.filter { $0.sender != own }.compactMap(\.report.suspect)
+        let ranked = Self.ranked(lateAnswers.map(\.node))
+        report.suspect = ranked.first { node in named.count { $0 == node } < 2 } ?? ranked.first
         report.findings = findings
         report.disk = disk
         let last = entries.first { $0.sender == own }

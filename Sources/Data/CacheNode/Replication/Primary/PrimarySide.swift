@@ -123,7 +123,9 @@ struct PrimarySide: ~Copyable {
         let isReplicated = core.states.level(slice.local) == .replicated
         var change = write.change
         if change == .none {
-            guard isReplicated, Self.addTombstoneIfMissing(write, of: frame, &core, now) else {
+            // After a split brain, the other side empties the slices that have a newer version here.
+            guard isReplicated || !core.peers.members.isEmpty, Self.addTombstoneIfMissing(write, of: frame, &core, now)
+            else {
                 return answer(outcome, to: frame, hash: write.hash, write.origin, &core, &turn)
             }
             change = .removed
