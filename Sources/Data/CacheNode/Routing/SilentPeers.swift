@@ -9,7 +9,8 @@ struct SilentPeers {
     /// By peer number.
     private var heardAt: [Instant] = []
     private var silent: [PeerNumber] = []
-    private var nextReport = Instant(nanoseconds: 0)
+    /// By peer number, so that a member which is always late does not use up the reports of others.
+    private var nextReports: [Instant] = []
 
     @inline(__always)
     func contains(_ peer: PeerNumber) -> Bool { !silent.isEmpty && silent.contains(peer) }
@@ -34,8 +35,10 @@ struct SilentPeers {
 
     /// Returns whether such a member is silent and should be reported to the control plane now.
     mutating func takeReport(of peer: PeerNumber, sentAt: Instant, now: Instant) -> Bool {
-        guard nextReport <= now, isSilent(peer, sentAt: sentAt, now: now) else { return false }
-        nextReport = now.advanced(byMilliseconds: Self.reportMilliseconds)
+        guard isSilent(peer, sentAt: sentAt, now: now) else { return false }
+        while nextReports.count <= Int(peer.value) { nextReports.append(Instant(nanoseconds: 0)) }
+        guard nextReports[Int(peer.value)] <= now else { return false }
+        nextReports[Int(peer.value)] = now.advanced(byMilliseconds: Self.reportMilliseconds)
         return true
     }
 

@@ -24,6 +24,9 @@ final class History {
         var delay: UInt64 = 0
         /// The keys of a flush; nil for all.
         var filter: FlushFilter?
+        /// Of a flush by prefix: whether its node still works on it, and when it gave up.
+        var isRunning: (() -> Bool)?
+        var gaveUpAt: UInt64 = 0
         /// It certainly has no effect.
         var isVoid = false
         /// So large that it may be refused for lack of room, which removes the old value before the reply arrives.
@@ -114,7 +117,10 @@ final class History {
     private func end(of write: Write) -> UInt64 {
         let known = min(write.acknowledged, write.failedAt)
         guard known == .max else { return known }
-        return calmTimes.first { $0 > write.invoked + LateRemovals.retryNanoseconds }.map { $0 + write.delay } ?? .max
+        // A frozen clock extends the retries.
+        if write.isRunning?() == true { return .max }
+        let retriedUntil = max(write.invoked + LateRemovals.retryNanoseconds, write.gaveUpAt)
+        return calmTimes.first { $0 > retriedUntil }.map { $0 + write.delay } ?? .max
     }
 
     func newLife() -> UInt64 {
@@ -197,9 +203,9 @@ final class History {
     }
 
     /// A flush by prefix. It leaves delayed flushes as they are.
-    func beginFlush(at time: UInt64, matching filter: FlushFilter) -> Int {
+    func beginFlush(at time: UInt64, matching filter: FlushFilter, isRunning: (() -> Bool)? = nil) -> Int {
         counter += 1
-        flushes.append(Write(number: counter, isDelete: true, invoked: time, filter: filter))
+        flushes.append(Write(number: counter, isDelete: true, invoked: time, filter: filter, isRunning: isRunning))
         return counter
     }
 
@@ -224,7 +230,9 @@ final class History {
     }
 
     func endFlush(_ number: Int, isDone: Bool, at time: UInt64) {
-        guard isDone, let index = flushes.firstIndex(where: { $0.number == number }) else { return }
+        guard let index = flushes.firstIndex(where: { $0.number == number }) else { return }
+        if exchange(&flushes[index].isRunning, with: nil) != nil { flushes[index].gaveUpAt = time }
+        guard isDone else { return }
         flushes[index].acknowledged = time + flushes[index].delay
         flushes[index].effectiveBy = time + flushes[index].delay
     }

@@ -33,7 +33,9 @@ package struct PrefixFlush: Hashable, Sendable {
         let text = "the flush of \(words.joined(separator: " ")) at \(process.node.name)"
         world.log("\(text) begins")
         let request = FailedRequest(sentAt: world.time, coordinator: process.node, keys: nil)
-        let write = world.history.beginFlush(at: world.time, matching: filter)
+        let write = world.history.beginFlush(at: world.time, matching: filter) { [weak process] in
+            process?.isAlive == true
+        }
         // The applications' rows have changed, and this flush is to invalidate them.
         let ticket = prefixes.contains(AsideLoad.prefix) ? world.applications?.rows.commit(nil, at: world.time) : nil
         let thread = process.threads[Int.random(in: 1...process.workers.count, using: &world.random)]
