@@ -44,7 +44,7 @@ extension ControlPlane {
                 {
                     peers.health.prober.forget(record.id)
                 } else if peers[index].isControlConnected || record.isLiving {
-                    members.append(record.id)
+                    members.insert(record.id, at: record.isLiving ? 0 : members.count)
                 }
             }
         }

@@ -5,6 +5,8 @@ import PeerProtocol
 struct Prober: Sendable {
     /// Besides the quarantined members and those for comparison.
     private static let suspectsMax = 3
+    /// With those for comparison. While one sick member holds up the clients, too few requests may reach a second one.
+    private static let targetsMin = 4
     /// Between two rounds: usually, and after a late echo, because a loss of a few percent takes many probes to show.
     private static let intervalMilliseconds: (usual: UInt64, hurried: UInt64) = (20, 4)
 
@@ -27,7 +29,7 @@ struct Prober: Sendable {
     ///
     /// - Parameters:
     ///   - suspects: the most suspected first.
-    ///   - members: all that can be probed.
+    ///   - members: all that can be probed, the living first.
     mutating func choose(suspects: [NodeID], quarantined: [NodeID], among members: [NodeID], now: Instant) {
         histories = histories.filter { now.milliseconds(since: $0.value.probedAt) < ProbeHistory.windowMilliseconds }
         hasNewFences = false
@@ -44,7 +46,8 @@ struct Prober: Sendable {
         }
         isHurried = chosen.contains { histories[$0]?.wasLate(now: now) == true }
         // Troubled members must not outnumber those that they are compared with.
-        let referenceCount = chosen.isEmpty ? 0 : max(1, 2 * chosen.count(where: troubled.contains) - chosen.count)
+        let targetCount = max(Self.targetsMin, 2 * chosen.count(where: troubled.contains))
+        let referenceCount = chosen.isEmpty ? 0 : targetCount - chosen.count
         let references = members.lazy.filter { !chosen.contains($0) && !quarantined.contains($0) }.prefix(
             referenceCount
         )
