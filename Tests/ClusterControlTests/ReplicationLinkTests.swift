@@ -1,9 +1,22 @@
 import CacheNode
+import ClusterCore
 import Testing
 
 @testable import ClusterControl
 
 @Suite struct ReplicationLinkTests {
+    @Test func `a fenced node begins its next generation after the leases of gateways, if it has given any`() {
+        var (link, summary, now) = (ReplicationLink(), ShardSummary(), Instant(nanoseconds: 1))
+        #expect(link.defersGeneration(now: now) == false)
+        summary.hasLocalReads = true
+        link.note(summary)
+        #expect(link.defersGeneration(now: now) == true)
+        now = now.advanced(byMilliseconds: LocalLease.settleMilliseconds - 1)
+        #expect(link.takeDueGeneration(now: now) == false)
+        now = now.advanced(byMilliseconds: 1)
+        #expect([link.takeDueGeneration(now: now), link.takeDueGeneration(now: now)] == [true, false])
+    }
+
     @Test func `a lease after a gap waits for a confirmation, and its renewals do not`() {
         var link = ReplicationLink()
         #expect(link.checkLease(isGranted: true, isPublished: false) == .confirm(1))

@@ -421,7 +421,8 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
             cache_aside.wait_observed(cluster, "*")
         if options.through == "gateway":
             # Values of every size go through the near cache.
-            with Gateway(cluster, arguments=("--near-min-item", "0")) as gateway:
+            local = ("--local-reads", "--local-reads-after", "0") if options.local_reads else ()
+            with Gateway(cluster, arguments=("--near-min-item", "0", *local)) as gateway:
                 yield cluster, gateway.client
         elif options.bridge:
             with (
@@ -443,6 +444,7 @@ def main() -> int:
     parser.add_argument("--disk", action="store_true", help="Henge with all items on disk")
     parser.add_argument("--compression", action="store_true", help="Henge with every value compressed")
     parser.add_argument("--through", choices=("node", "gateway"), help="two nodes, and what is asked")
+    parser.add_argument("--local-reads", action="store_true", help="the gateway holds every key from its first read")
     parser.add_argument("--bridge", choices=bridges.STEPS, help="through a bridge in this phase")
     parser.add_argument("--seed", type=int, default=None, help="repeats the cuts of an earlier run")
     parser.add_argument("--case", default="", help="only cases whose file and name contain this")
@@ -459,6 +461,9 @@ def main() -> int:
     given[f"--bridge {options.bridge}"] = options.bridge
     given["--cache-aside-observe"] = options.cache_aside_observe
     given["--compression"] = options.compression
+    given["--local-reads"] = options.local_reads
+    if options.local_reads and options.through != "gateway":
+        parser.error("--local-reads needs --through gateway")
     flags = [flag for flag, is_given in given.items() if is_given]
     if flags and options.self_check:
         parser.error(f"{flags[0]} needs --henge")
@@ -496,6 +501,10 @@ def main() -> int:
                     compressed = cluster.metrics("n1")['henge_compression_attempts_total{result="compressed"}']
                     print(f"{compressed:.0f} values were compressed")
                     comparison.count("compression", "" if compressed else "no value was compressed")
+                if options.local_reads:
+                    local = sum(cluster.metrics(name)["henge_gateway_local_reads_total"] for name in cluster.clients())
+                    print(f"{local:.0f} reads were local")
+                    comparison.count("local reads", "" if local else "no read was local")
                 if demotions:
                     line, problem = demotions.report()
                     print(line)

@@ -26,6 +26,7 @@ import Testing
 
     private static let ofNodes = SettingsTable.all.filter {
         $0.key != "cluster.gateway-key-file" && !$0.key.hasPrefix("store.near-")
+            && !$0.key.hasPrefix("client.local-reads")
     }
 
     @Test func `the flags of gateway are those of its table`() throws {
@@ -82,6 +83,7 @@ import Testing
         "store.reserve": "sessions=10%",
         "cache-aside.observe": "*", "cache-aside.except": "lock:", "cache-aside.hold-off": "2s",
         "cluster.gateway-key-file": "/etc/web.key", "store.near-memory": "8M", "store.near-min-item": "100",
+        "client.local-reads": "", "client.local-reads-after": "2s", "cluster.max-local-keys": "0",
     ]
 
     @Test func `every flag of a gateway sets its own setting`() async throws {

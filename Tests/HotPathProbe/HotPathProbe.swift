@@ -7,7 +7,8 @@ import PeerProtocol
 import Reactor
 
 // Measures the overhead of a local hit: the allocations and reference-count operations between a client's bytes and the
-// reply. Both must be 0. Run it from a release build, because unoptimised Swift counts references everywhere.
+// reply. Both must be 0, also for a gateway's local read. Run it from a release build,
+// because unoptimised Swift counts references everywhere.
 //
 // Prints a line for each case, with its time in nanoseconds as a rough guide, and exits with 1 if it counted any
 // overhead.
@@ -25,7 +26,7 @@ final class Locks: ShardLocks {
     func admitWaiters(_ shard: Int) { locks.admitWaiters(shard) }
 }
 
-/// A worker that is the primary of every slice, and one client of it.
+/// A worker that is the primary of every slice, or a gateway in front of one, and its clients.
 private final class Bench {
     static let shardCount = 4
     let shards: ShardTable
@@ -35,14 +36,19 @@ private final class Bench {
     /// Never released, and unmanaged so that accessing them counts no references.
     let sessions = (0..<16).map { Unmanaged.passRetained(ClientSession(token: $0, itemBytesMax: 1 << 20)) }
 
-    init() {
-        let own = PeerNumber(1)
-        shards = ShardTable(
-            count: Self.shardCount,
-            store: StoreConfiguration(memoryBytes: 256 << 20),
-            configuration: ReplicationConfiguration(),
-            locks: Locks(count: Self.shardCount)
-        )
+    /// - Parameter node: makes it a gateway with local reads.
+    init(gatewayOf node: Bench? = nil) {
+        let primary = PeerNumber(1)
+        var configuration = DataPlaneConfiguration()
+        if node != nil { (configuration.near.memoryBytes, configuration.near.localAfterMilliseconds) = (16 << 20, 0) }
+        shards =
+            node?.shards
+            ?? ShardTable(
+                count: Self.shardCount,
+                store: StoreConfiguration(memoryBytes: 256 << 20),
+                configuration: ReplicationConfiguration(),
+                locks: Locks(count: Self.shardCount)
+            )
         turn = .allocate(capacity: 1)
         let now = Now(instant: Instant(nanoseconds: 1 << 40), unixMilliseconds: 1_800_000_000_000)
         turn.initialize(to: Turn(Context(now: now, leaseUntil: .distantFuture)))
@@ -50,20 +56,26 @@ private final class Bench {
         plane.initialize(
             to: DataPlane(
                 worker: 0,
-                shards: shards,
-                configuration: DataPlaneConfiguration(),
+                shards: node == nil ? shards : nil,
+                configuration: configuration,
                 topology: Topology(
                     version: 1,
-                    own: own,
+                    own: node == nil ? primary : PeerNumber(2),
                     ringHash: 1,
                     peers: [],
-                    primaries: Array(repeating: own, count: Slice.count),
+                    primaries: Array(repeating: primary, count: Slice.count),
                     epochs: Array(repeating: 1, count: Slice.count),
                     ownerCount: 1,
-                    desired: Array(repeating: own, count: Slice.count)
+                    desired: Array(repeating: primary, count: Slice.count),
+                    clusterVersion: node == nil ? .first : .newest
                 )
             )
         )
+        guard node == nil else {
+            plane.pointee.connected(to: primary, &turn.pointee)
+            return
+        }
+        shards.withEach { $0.begin(NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)) }
         shards.serveAlone(&turn.pointee)
         // From its first step on, the shards sample keys.
         var curve = MissCurve()
@@ -104,6 +116,46 @@ private final class Bench {
             }
         }
         return sum
+    }
+
+    /// Reads through this gateway until it holds the keys.
+    func hold(_ text: String, of node: Bench) {
+        let hello = Hello(clusterName: "", node: NodeID(high: 0, low: 2), generation: 1, lane: .gateway, worker: 0)
+        var (link, feed) = (
+            GatewayLink(number: 1, hello, access: GatewayAccess(nil), itemBytesMax: 1 << 20), TopologyFeed()
+        )
+        for _ in 0..<4 {
+            _ = ask(text)
+            do throws(MalformedBytes) {
+                _ = try link.receive(
+                    turn.pointee.bytes.bytes,
+                    roomBytes: 1 << 30,
+                    &node.plane.pointee,
+                    &feed,
+                    &node.turn.pointee
+                )
+                turn.pointee.removeAll()
+                var rest = node.turn.pointee.bytes.bytes
+                while let (kind, body, count) = try Frame.next(in: rest) {
+                    rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+                    if kind == .response {
+                        plane.pointee.receive(try ResponseFrame(body), from: PeerNumber(1), &turn.pointee)
+                    } else {
+                        try plane.pointee.receive(kind, body, from: PeerNumber(1), &turn.pointee)
+                    }
+                }
+            } catch {
+                complain("the node and the gateway do not understand each other")
+                exit(1)
+            }
+            node.turn.pointee.removeAll()
+            shards.holders.advance(node.turn.pointee.context)
+            turn.pointee.context.now.instant = turn.pointee.context.now.instant.advanced(byMilliseconds: 100)
+            _ = plane.pointee.takeTouched()
+            session.output.consume(session.output.unsentBytes)
+        }
+        // The last lease counts from before that step.
+        turn.pointee.context.now.instant.nanoseconds -= 100_000_000
     }
 
     func ask(_ text: String) -> Int {
@@ -172,10 +224,17 @@ private enum HotPathProbe {
             complain("the counters count nothing")
             failures += 1
         }
-        for item in cases() {
+        let gateway = Bench(gatewayOf: bench)
+        let local = cases().filter { !$0.says.contains("set ") && !$0.says.contains("ms ") }.map { item in
+            var item = item
+            item.name = "local " + item.name
+            return (gateway, item)
+        }
+        for (node, item) in cases().map({ (bench, $0) }) + local {
+            if node === gateway { gateway.hold(item.says, of: bench) }
             let bytes = Array(item.says.utf8)
             let rounds = max(100_000 / item.keys, 1)
-            let (allocations, references, nanoseconds) = bytes.withUnsafeBytes { measure(bench, $0, item, rounds) }
+            let (allocations, references, nanoseconds) = bytes.withUnsafeBytes { measure(node, $0, item, rounds) }
             let perKey = Double(nanoseconds) / Double(rounds * item.keys)
             print(
                 "\(item.name): \(allocations) allocations, \(references) references counted in \(rounds * item.keys), "

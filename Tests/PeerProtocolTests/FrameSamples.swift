@@ -256,6 +256,7 @@ enum FrameSamples {
             }
             all.append(repair.array())
         }
+        all += localReads(&random)
         var question = ByteBuffer()
         var update = ByteBuffer()
         TopologyRequest(knownVersion: random.next()).append(to: &question)
@@ -265,6 +266,28 @@ enum FrameSamples {
             all.append(entry(EntryFrame.Kind(rawValue: UInt8(kind)) ?? .stored, &random))
         }
         return all
+    }
+
+    static func localReads(_ random: inout Xoshiro256) -> [[UInt8]] {
+        func frame(_ append: (inout ByteBuffer) -> Void) -> [UInt8] {
+            var buffer = ByteBuffer()
+            append(&buffer)
+            return buffer.array()
+        }
+        var (request, lease) = (LeaseRequest(), LeaseFrame(link: 3, serial: random.next()))
+        (request.link, request.confirmed, request.token, request.hits, request.misses) = (3, random.next(), 5, 6, 7)
+        (lease.token, lease.endMilliseconds, lease.unixMilliseconds, lease.pauseMilliseconds) = (
+            5, 8, version(&random), 9
+        )
+        (lease.revokesAll, lease.revoked) = (Bool.random(using: &random), [random.next(), random.next()])
+        return bytes(1...60, &random).withUnsafeBytes { key in
+            var (wish, grant) = (GrantRequest(key: key), GrantFrame(link: 3, key: key))
+            (wish.unique, wish.validator) = (Bool.random(using: &random) ? random.next() : nil, random.next())
+            (wish.valueBytesMax, wish.reads) = (10, 11)
+            (grant.content, grant.endMilliseconds, grant.validator, grant.unique) = (.value, 12, random.next(), 13)
+            (grant.flags, grant.expiry, grant.metaFlags, grant.value) = (14, 15, .encodedKey, key)
+            return [frame(request.append), frame(lease.append), frame(wish.append), frame(grant.append)]
+        }
     }
 
     static func encoded(_ message: ControlMessage) -> [UInt8] {
@@ -390,6 +413,10 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     case .hello: try Hello(body).append(to: &buffer)
     case .request: try RequestFrame(body).append(to: &buffer)
     case .response: try ResponseFrame(body).append(to: &buffer)
+    case .leaseRequest: try LeaseRequest(body).append(to: &buffer)
+    case .lease: try LeaseFrame(body).append(to: &buffer)
+    case .grantRequest: try GrantRequest(body).append(to: &buffer)
+    case .grant: try GrantFrame(body).append(to: &buffer)
     case .acknowledgement: try AcknowledgementFrame(body).append(to: &buffer)
     case .entry:
         let entry = try EntryFrame(body)

@@ -14,6 +14,11 @@ import Testing
         #expect(try all.map { try $0.resolve().settings.nearMemoryBytes >> 20 } == [64, 32, 0])
     }
 
+    @Test func `local reads need the near cache`() {
+        let faults = gateway(limit: 128, flag("client.local-reads", "true"), flag("store.near-memory", "0")).faults
+        #expect(faults.map { $0.description.hasSuffix("raise --near-memory") } == [true])
+    }
+
     @Test(arguments: [("100K", "raise it, or set it to 0"), ("1G", "lower --near-memory")])
     func `a size that cannot work is refused`(size: String, remedy: String) {
         let faults = gateway(limit: 128, flag("store.near-memory", size)).faults

@@ -73,6 +73,8 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cache-aside.observe", "*", "[\"*\"]"), ("cache-aside.except", "lock:", "[\"lock:\"]"),
     ("cache-aside.hold-off", "2s", "\"2s\""), ("cluster.quarantine", "false", "false"),
     ("store.near-memory", "8M", "\"8M\""), ("store.near-min-item", "100", "100"),
+    ("client.local-reads", "true", "true"), ("client.local-reads-after", "2s", "\"2s\""),
+    ("cluster.max-local-keys", "0", "0"),
 ]
 
 private func expectOthers(_ settings: NodeSettings) {

@@ -191,8 +191,8 @@ import Testing
     @Test func `every rule that can be switched off has a scenario, and its scenario can be run`() throws {
         for control in ReplicationControl.all { _ = try Schedule(control.scheduleText) }
         #expect(Set(ReplicationControl.all.map(\.name)).count == ReplicationControl.all.count)
-        // Two rules have a second control: one with an unreadable disk record, and one for what `status` shows.
-        let seconds = ["replicatesUnreadableRefusals", "relaysNameBrokenLinks"]
+        // Three rules have a second control: with an unreadable disk record, for what `status` shows, and for a hot restart.
+        let seconds = ["replicatesUnreadableRefusals", "relaysNameBrokenLinks", "restartsOutlastLeases"]
         let firsts = ReplicationControl.all.filter { !seconds.contains($0.name) }
         #expect(Set(firsts.map(\.rules)).count == firsts.count)
     }

@@ -9,6 +9,7 @@ Exits with 1 if Henge returned a stale value or a wrong result, or exceeded a li
 errors. Exits with 2 if the run could not be completed. With --disk, too much memory is a failure too, and a run whose
 reads did not reach the disk counts as not completed.
 The same holds for the gateways and their near caches with --gateways.
+With --local-reads, a gateway is killed and paused with its node, and a third of the requests must be local reads.
 """
 
 from __future__ import annotations
@@ -62,6 +63,7 @@ class Run:
         self._histories = HistoryChecker()
         self._memory = MemoryWatch(target.process_ids)
         self._application = application
+        self._reads_locally = (use := target.gateway_use()) is not None and use.local_share is not None
         # The errors behind the partitions that have ended.
         self._cut_off_errors = 0
         self._began = 0.0
@@ -70,6 +72,8 @@ class Run:
     def run(self, seconds: float, kinds: list[Kind], clients: list[Clients]) -> None:
         target, seed = self._target, self._record.seed
         profile = Profile.for_gateways() if target.gateway_use() else Profile.for_memory()
+        if self._reads_locally:
+            profile = Profile.for_local_reads()
         if target.disk_use():
             profile = Profile.for_disk(target.memory_bytes)
         everywhere = target.clients(*NODES)
@@ -107,8 +111,10 @@ class Run:
             counts = f"{total.reads:,} reads, {total.stale + total.wrong:,} stale, {total.lost:,} lost"
             print(f"{chaos_timeline.clock(began):>6}  {fault!s:24} so far {counts}", flush=True)
             self._histories.begin_fault(fault.kind, began)
+            # The clients of that machine then reach no node.
+            is_cut_off = fault.kind is Kind.PARTITION or (self._reads_locally and fault.kind in (Kind.KILL, Kind.PAUSE))
             try:
-                with self._cut_off(fault.node, running) if fault.kind is Kind.PARTITION else contextlib.nullcontext():
+                with self._cut_off(fault.node, running) if is_cut_off else contextlib.nullcontext():
                     chaos_target.apply(fault, self._target, self._generator, self._record.seed)
                     self._target.wait_recovered()
             finally:
@@ -171,6 +177,7 @@ def parse() -> argparse.Namespace:
         "--against", choices=("henge", "proxy"), default="henge", help="proxy: nutcracker with memcacheds (henge)"
     )
     parser.add_argument("--gateways", action="store_true", help="clients use a gateway on each node's machine")
+    parser.add_argument("--local-reads", action="store_true", help="as --gateways, and those answer reads themselves")
     parser.add_argument("--disk", action="store_true", help="give each node a disk tier of four times its memory")
     parser.add_argument("--cache-aside", action="store_true", help="add an application whose keys are covered")
     for flag, default, what in (
@@ -215,6 +222,8 @@ def parse() -> argparse.Namespace:
         parser.error("--minutes is above 0")
     if options.gateways and options.against != "henge":
         parser.error("--gateways needs --against henge")
+    if options.local_reads and (options.against != "henge" or options.disk):
+        parser.error("--local-reads needs --against henge, and no --disk")
     if options.disk and options.against != "henge":
         parser.error("--disk needs --against henge")
     if options.cache_aside and options.against != "henge":
@@ -254,7 +263,8 @@ def main() -> int:
             options.memory,
             options.workers,
             options.output,
-            has_gateways=options.gateways,
+            has_gateways=options.gateways or options.local_reads,
+            has_local_reads=options.local_reads,
             has_disks=options.disk,
             has_cache_aside=options.cache_aside,
         )

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import pathlib
 import shutil
+import signal
 from collections.abc import Iterator
 
 from . import chaos_aside, disk
@@ -25,20 +27,34 @@ GATEWAY_PORTS = (11_311, 11_313)
 # Less than the values that are read repeatedly, so that entries are evicted.
 NEAR_BYTES = 16 * MIB
 SAVED = "henge_gateway_saved_bytes_total"
+LOCAL, REQUESTS = "henge_gateway_local_reads_total", "henge_gateway_requests_total"
 DISK_PER_MEMORY = 4
 DISK_COUNTERS = (disk.HITS, disk.WRITTEN, disk.CLEANED, disk.UNREADABLE)
 
 
 class HengeTarget:
-    def __init__(self, cluster: NetworkCluster, watch: ClusterWatch, gateways: dict[str, Gateway], disk_bytes: int):
+    def __init__(
+        self,
+        cluster: NetworkCluster,
+        watch: ClusterWatch,
+        gateways: dict[str, Gateway],
+        disk_bytes: int,
+        has_local_reads: bool,
+    ):
         """`gateways` is empty, or has one on each node's machine, by the node's name. Clients then use only those."""
         self._cluster, self._watch, self._gateways = cluster, watch, gateways
         self._members = set(FIRST_MEMBERS)
-        self._gateway_memory = MemoryWatch(lambda: {name: gateway.pid for name, gateway in gateways.items()})
+        self._has_local_reads = has_local_reads
+        # The gateways that were killed with their nodes.
+        self._killed: set[str] = set()
+        self._gateway_memory = MemoryWatch(
+            lambda: {name: gateway.pid for name, gateway in gateways.items() if name not in self._killed}
+        )
         self.title = f"Henge, encrypted, {REPLICAS} replica, {cluster.memory} a node"
         self._disk_bytes = disk_bytes
         self.title += f" and a disk of {disk_bytes // MIB}M" if disk_bytes else ""
         self.title += ", through gateways" if gateways else ""
+        self.title += " with local reads" if has_local_reads else ""
         self.network = cluster.network
         self.memory_bytes = size_bytes(cluster.memory)
         self.capacity_bytes = len(FIRST_MEMBERS) * (self.memory_bytes + disk_bytes) // (REPLICAS + 1)
@@ -53,6 +69,10 @@ class HengeTarget:
 
     def start(self, name: str) -> None:
         self._cluster.start(name)
+        if name in self._killed:
+            self._gateways[name].start()
+            self._gateways[name].wait_ready(PATIENCE_SECONDS)
+            self._killed.remove(name)
 
     def stop(self, name: str) -> None:
         if code := self._cluster.stop(name, PATIENCE_SECONDS):
@@ -66,13 +86,22 @@ class HengeTarget:
             self._gateways[name].run("restart")
 
     def kill(self, name: str) -> None:
+        if self._has_local_reads:
+            self._killed.add(name)
         self._cluster.kill(name)
+        self._signal_gateway(name, signal.SIGKILL)
 
     def pause(self, name: str) -> None:
         self._cluster.pause(name)
+        self._signal_gateway(name, signal.SIGSTOP)
 
     def resume(self, name: str) -> None:
         self._cluster.resume(name)
+        self._signal_gateway(name, signal.SIGCONT)
+
+    def _signal_gateway(self, name: str, number: signal.Signals) -> None:
+        if self._has_local_reads:
+            os.kill(self._gateways[name].pid, number)
 
     def join(self, name: str) -> None:
         self._cluster.start(name)
@@ -96,7 +125,8 @@ class HengeTarget:
         if not self._gateways:
             return None
         self._gateway_memory.sample()
-        return GatewayUse(NEAR_BYTES, self._watch.increase(SAVED), self._gateway_memory.peak_bytes)
+        share = self._watch.increase(LOCAL) / max(1, self._watch.increase(REQUESTS)) if self._has_local_reads else None
+        return GatewayUse(NEAR_BYTES, self._watch.increase(SAVED), self._gateway_memory.peak_bytes, share)
 
     def disk_use(self) -> DiskUse | None:
         if not self._disk_bytes:
@@ -105,11 +135,12 @@ class HengeTarget:
         return DiskUse(len(FIRST_MEMBERS) * self._disk_bytes, hits, written, cleaned, unreadable)
 
 
-def _gateway(cluster: NetworkCluster, name: str, key: pathlib.Path) -> Gateway:
+def _gateway(cluster: NetworkCluster, name: str, key: pathlib.Path, has_local_reads: bool) -> Gateway:
+    local = ("--local-reads", "--local-reads-after", "0") if has_local_reads else ()
     return Gateway(
         cluster,
         f"gateway-{name}",
-        arguments=("--gateway-key-file", str(key), "--near-memory", f"{NEAR_BYTES // MIB}M"),
+        arguments=("--gateway-key-file", str(key), "--near-memory", f"{NEAR_BYTES // MIB}M", *local),
         places=[(cluster.node(name).client[0], port) for port in GATEWAY_PORTS],
         launcher=("nsenter", f"--net={cluster.network.namespace(name)}"),
     )
@@ -123,6 +154,7 @@ def henge_target(
     logs: pathlib.Path,
     *,
     has_gateways: bool = False,
+    has_local_reads: bool = False,
     has_disks: bool = False,
     has_cache_aside: bool = False,
 ) -> Iterator[HengeTarget]:
@@ -145,10 +177,14 @@ def henge_target(
                     # The small items of conditional writes and counters go to the disk too.
                     disk.add(node, f"{disk_bytes // MIB}M", *disk.ANY_SIZE)
             cluster.start_first(len(FIRST_MEMBERS), PATIENCE_SECONDS)
-            gateways = {name: stack.enter_context(_gateway(cluster, name, key)) for name in NODES if has_gateways}
-            counters = (*(DISK_COUNTERS if has_disks else ()), *([SAVED] if has_gateways else ()))
+            gateways = {
+                name: stack.enter_context(_gateway(cluster, name, key, has_local_reads))
+                for name in NODES
+                if has_gateways
+            }
+            counters = (*(DISK_COUNTERS if has_disks else ()), *([SAVED, LOCAL, REQUESTS] if has_gateways else ()))
             with ClusterWatch(cluster, 0.5, counters).running() as watch:
-                yield HengeTarget(cluster, watch, gateways, disk_bytes)
+                yield HengeTarget(cluster, watch, gateways, disk_bytes, has_local_reads)
         finally:
             for log in cluster.directory.glob("*.log"):
                 shutil.copy(log, logs)

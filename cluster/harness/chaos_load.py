@@ -35,6 +35,7 @@ class Profile:
     sizes: workload.Distribution
     batch: int
     pause_seconds: float
+    mix: load.Mix = dataclasses.field(default_factory=lambda: MIX)
 
     @staticmethod
     def for_memory() -> Profile:
@@ -45,6 +46,12 @@ class Profile:
         """One value in six has up to 100 KB, so that the near caches are full and share fetches."""
         sizes = workload.Either(workload.Uniform(1000, 100_000), *[workload.Sizes()] * 5)
         return Profile(workload.Popularity(len(KEYS)), sizes, batch=16, pause_seconds=0.015)
+
+    @staticmethod
+    def for_local_reads() -> Profile:
+        """Fewer writes, because a key is not granted for a second after each."""
+        mix = load.Mix(sets=0.1, deletes=0.02)
+        return Profile(workload.Popularity(len(KEYS)), workload.Sizes(), BATCH, pause_seconds=0.01, mix=mix)
 
     @staticmethod
     def for_disk(memory_bytes: int) -> Profile:
@@ -93,7 +100,7 @@ def checked_load(
         checker,
         seed=seed,
         threads=THREADS,
-        mix=MIX,
+        mix=profile.mix,
         pause=profile.pause_seconds,
         batch=profile.batch,
         sticky=True,

@@ -96,9 +96,12 @@ class GatewayUse:
     near_bytes: int
     saved_bytes: int
     peak_bytes: int
+    # The share of the gateways' requests that were local reads; None without those.
+    local_share: float | None = None
 
     def summary(self) -> list[tuple[str, str]]:
         return [
+            *([] if self.local_share is None else [("local reads", f"{self.local_share:.0%} of the requests")]),
             ("near caches", f"{self.saved_bytes // MIB:,} MiB saved"),
             ("gateway memory", f"{self.peak_bytes // MIB:,} MiB; --near-memory is {self.near_bytes // MIB:,} MiB"),
         ]
@@ -141,6 +144,8 @@ class Record:
             return INCOMPLETE, "INCOMPLETE: with cache-aside, no row was read or no update met a refill"
         if not total.hits:
             return INCOMPLETE, "INCOMPLETE: no read returned a value, so nothing was checked"
+        if self.gateways and self.gateways.local_share is not None and self.gateways.local_share < 1 / 3:
+            return INCOMPLETE, "INCOMPLETE: less than a third of the requests were local reads"
         if self.gateways and not self.gateways.saved_bytes:
             return INCOMPLETE, "INCOMPLETE: no value came from a near cache"
         if self.disk and self.disk.hits < DISK_HIT_SHARE_MIN * total.hits:

@@ -148,6 +148,10 @@ extension NodeSettings {
             "\(size) leaves a worker less than \(Units.text(bytes: Self.nearWorkerBytesMin)): raise it, or set it to 0"
         )
         list.check(
+            !readsLocally || nearMemoryBytes > 0,
+            "local-reads keeps its keys in the near cache, which is off: raise --near-memory"
+        )
+        list.check(
             nearMemoryBytes <= memoryBytesAvailable,
             "\(size) is more than this machine or the process's cgroup limit allows: lower --near-memory"
         )

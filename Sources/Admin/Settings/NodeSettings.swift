@@ -90,6 +90,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// A gateway's near cache, for all workers together; 0 is none.
     package var nearMemoryBytes = 64 << 20
     package var nearItemBytesMin = 1024
+    package var readsLocally = false
+    package var localReadsAfterMilliseconds: UInt64 = 1000
+    package var maxLocalKeys = 65_536
     /// A worker's share must be at least this.
     package static let nearWorkerBytesMin = 256 << 10
     /// Whether these are the settings of `henge gateway`.

@@ -256,6 +256,28 @@ package enum SettingsTable {
             gatewayHelp: "refuse flush_all from this gateway's clients"
         ),
         Setting(
+            "client.local-reads",
+            "--local-reads",
+            .boolean(\.readsLocally),
+            group: .clients,
+            roles: [.gateway],
+            help: """
+                answer repeated reads from the near cache without a round trip; a write first revokes its key, and waits \
+                up to 50ms for that
+                """
+        ),
+        Setting(
+            "client.local-reads-after",
+            "--local-reads-after",
+            .milliseconds(\.localReadsAfterMilliseconds, in: 0...60_000),
+            group: .clients,
+            roles: [.gateway],
+            help: """
+                with --local-reads, hold a key that was read three times and has not changed for this long; 0 holds every \
+                key from its first read
+                """
+        ),
+        Setting(
             "client.disable-watch",
             "--disable-watch",
             .boolean(\.disablesWatch),
@@ -309,6 +331,14 @@ package enum SettingsTable {
             roles: [.node, .witness],
             reload: .value,
             help: "maximum number of connections from gateways; each worker of a gateway has one to every node"
+        ),
+        Setting(
+            "cluster.max-local-keys",
+            "--max-local-keys",
+            .integer(\.maxLocalKeys, in: 0...1_048_576),
+            group: .cluster,
+            roles: [.node],
+            help: "maximum number of this node's keys that gateways may read locally; 0 refuses all local reads"
         ),
         Setting(
             "cluster.gateway-key-file",

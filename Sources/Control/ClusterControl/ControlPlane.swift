@@ -312,6 +312,9 @@ package struct ControlPlane: ~Copyable {
         advanceProfile(&call)
         noteSeeking(&call)
         reportIfSettled(&call.turn)
+        if replication.takeDueGeneration(now: call.now.instant), !lifecycle.isStopping {
+            call.effects.append(.beginGeneration)
+        }
         advanceLifecycle(&call)
         requests.expire(now: call.now.instant, peers: peers)
     }
@@ -353,6 +356,10 @@ package struct ControlPlane: ~Copyable {
     mutating func forgetSentPeers() { replication.forgetPeers() }
 
     mutating func note(_ summary: ShardSummary) { replication.note(summary) }
+
+    mutating func requestGeneration(_ call: inout ControlCall) {
+        if !replication.defersGeneration(now: call.now.instant) { call.effects.append(.beginGeneration) }
+    }
 
     /// Makes the next lease wait for all commands so far.
     mutating func withholdLease(_ call: inout ControlCall) {

@@ -30,6 +30,8 @@ struct ReplicationLink: Sendable {
     private var itemRules = ItemRules()
     private var compression = CompressionMode.off
     private var isClockAhead = false
+    /// When the next generation may begin, while it waits for the leases of gateways.
+    private var generationDueAt: Instant?
     /// What was last sent about each member, by its number.
     private var peers: [ReplicationCommand.Peer?] = []
 
@@ -76,6 +78,17 @@ struct ReplicationLink: Sendable {
         lastNumber += 1
         gate = .waiting(lastNumber)
         return .confirm(lastNumber)
+    }
+
+    /// This node has been fenced. Returns whether its next generation has to wait for `takeDueGeneration`, because other nodes
+    /// serve its slices as soon as they hear of that.
+    mutating func defersGeneration(now: Instant) -> Bool {
+        if summary.hasLocalReads { generationDueAt = now.advanced(byMilliseconds: LocalLease.settleMilliseconds) }
+        return generationDueAt != nil
+    }
+
+    mutating func takeDueGeneration(now: Instant) -> Bool {
+        generationDueAt ?? .distantFuture <= now && generationDueAt.take() != nil
     }
 
     /// Makes a lease that is being withheld wait for the commands that were sent meanwhile too.

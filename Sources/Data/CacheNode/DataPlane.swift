@@ -363,6 +363,29 @@ package struct DataPlane: ~Copyable {
         try router.serve(body, ofGateway: access, for: caller, &sessions.responder, &turn)
     }
 
+    /// A gateway's `leaseRequest` or `grantRequest` frame.
+    mutating func receive(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        ofGateway access: GatewayAccess,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
+        try router.serveLocal(kind, body, access, for: caller, &turn)
+    }
+
+    /// A node's `lease` or `grant` frame at a gateway.
+    package mutating func receive(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        from peer: PeerNumber,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        try router.receiveLocal(kind, body, from: peer, &turn)
+    }
+
     /// A response from another node.
     package mutating func receive(_ response: ResponseFrame, from peer: PeerNumber, _ turn: inout Turn) {
         router.receive(response, from: peer, &sessions.responder, &turn)

@@ -11,6 +11,8 @@ package struct Context: Sendable {
     package var mayUsePermits = true
     /// The thread's latest reading of the monotonic clock. `now` is that at the start of the iteration.
     package var readAt = Instant(nanoseconds: 0)
+    /// The machine's wall clock at that reading, in milliseconds since 1970.
+    package var wallMilliseconds: UInt64 = 0
     /// See `ClockSetting.pausedMilliseconds`.
     package var pausedMilliseconds: UInt64 = 0
 

@@ -36,6 +36,7 @@ package struct WorkerClock: Sendable {
         // The permits are voided before the next lease begins.
         context.mayUsePermits = !isVoid
         context.readAt = readAt
+        context.wallMilliseconds = lastUnixMilliseconds
         context.pausedMilliseconds = setting.pausedMilliseconds
         return context
     }

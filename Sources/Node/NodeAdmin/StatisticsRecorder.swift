@@ -146,7 +146,8 @@ final class StatisticsRecorder: Sendable {
         gateways.hits = facts.commands.gatewayHits
         gateways.misses = facts.commands.gatewayMisses
         gateways.writes = facts.commands.gatewayWrites
-        gateways.savedBytes = facts.omittedBytes
+        gateways.savedBytes = facts.shards.omittedBytes
+        gateways.localReads = facts.commands.gatewayLocalReads
         gateways.errors = reported.reads.errors + reported.writes.errors
         gateways.counts = zip(reported.reads.histogram.buckets, reported.writes.histogram.buckets).map(+)
         report.gateways = gateways

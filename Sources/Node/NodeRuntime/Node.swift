@@ -109,6 +109,8 @@ package final class Node: Restartable {
         inheritance: Inheritance = Inheritance(),
         observer: any NodeObserver
     ) throws(SystemError) {
+        // A predecessor that did not hand over may have left leases for local reads.
+        if inheritance.routes == nil { usleep(UInt32(LocalLease.settleMilliseconds) * 1000) }
         var loops: [EventLoop] = []
         for _ in 0..<configuration.workers { loops.append(try EventLoop()) }
         let controlLoop = try EventLoop()
@@ -120,6 +122,7 @@ package final class Node: Restartable {
             configuration: configuration.control.replication,
             locks: RuntimeLocks(count: configuration.shards),
             poolLock: RuntimePoolLock(),
+            holderLock: RuntimeHolderLock(),
             disk: inheritance.disk?.log
         )
         inheritance.disk?.connect(replication: replicationLoop.waker)

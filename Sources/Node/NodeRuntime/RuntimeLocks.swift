@@ -24,6 +24,13 @@ final class RuntimePoolLock: PoolLock {
     func unlock() { own.unlock() }
 }
 
+final class RuntimeHolderLock: HolderLock {
+    private let own = Lock()
+
+    func lock() { own.lock() }
+    func unlock() { own.unlock() }
+}
+
 final class RuntimeKeptDeletesLock: KeptDeletesLock {
     private let own = Lock()
     private let isEmpty = Atomic(true)

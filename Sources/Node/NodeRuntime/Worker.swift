@@ -76,6 +76,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private var keepsClients = false
     /// Connections to a unix socket do not say how long they have waited, so a stall counts even without clients.
     private let hasLocalListener: Bool
+    private let readsLocally: Bool
     /// The port's `watchedTopics`, as the data plane has them.
     private var watchedTopics: UInt8 = 0
     private var readBytes: UInt64 = 0
@@ -91,6 +92,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         let configuration = shared.configuration
         disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hasLocalListener = configuration.clientPlaces.contains { if case .local = $0 { true } else { false } }
+        readsLocally = configuration.dataPlane.near.localAfterMilliseconds != nil
         hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -175,10 +177,12 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
     /// Looks for a pause. Called between reading a batch of requests and executing it, because a request that arrived after
     /// a pause must not be answered under the lease from before.
-    private func checkClocks() {
+    ///
+    /// - Parameter isExact: the reading must not be a kernel tick old, because the leases of local reads are too short for that.
+    private func checkClocks(isExact: Bool = false) {
         followWatchers()
         let setting = shared.clock.load()
-        let hasTicked = SystemClock.wallMilliseconds() != loop.now.unixMilliseconds
+        let hasTicked = isExact || readsLocally || SystemClock.wallMilliseconds() != loop.now.unixMilliseconds
         clock.pointee.check(hasTicked ? SystemClock.read() : loop.now, setting)
         noteStall()
         guard clock.pointee.suspectsPause else { return }
@@ -430,6 +434,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .response:
             hasResponse = true
             plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
+        case .lease, .grant: try plane.pointee.receive(kind, body, from: peer, &turn.pointee)
         default:
             let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)
             if isTaken != true { throw MalformedBytes() }
@@ -448,7 +453,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Calls the data plane for a gateway, and queues the responses on its link.
     @discardableResult
     func serve<Result>(_ body: (inout DataPlane, inout Turn) -> Result) -> Result {
-        checkClocks()
+        checkClocks(isExact: true)
         let result = body(&plane.pointee, &turn.pointee)
         deliver()
         return result

@@ -33,6 +33,7 @@ extension RuntimeConfiguration {
         control.replication.partition = settings.partition
         control.replication.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
         control.replication.reads = settings.reads
+        control.replication.grantsMax = settings.maxLocalKeys
         control.replication.buffers = BufferLimits(workerBytes: settings.workerBufferBytes)
         control.replication.growChangedKeys(memoryBytes: settings.memoryBytes)
         control.workers = settings.workers
@@ -134,6 +135,9 @@ extension RuntimeConfiguration {
         configuration.dataPlane.gatewayReads = .nearest
         configuration.dataPlane.near.memoryBytes = settings.nearMemoryBytes / settings.workers
         configuration.dataPlane.near.valueBytesMin = settings.nearItemBytesMin
+        if settings.readsLocally {
+            configuration.dataPlane.near.localAfterMilliseconds = settings.localReadsAfterMilliseconds
+        }
         configuration.dataPlane.near.memory = MappedMemory()
         return configuration
     }

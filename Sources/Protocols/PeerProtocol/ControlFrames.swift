@@ -447,7 +447,8 @@ extension ControlMessage {
             let status = try fields.integer(UInt16.self)
             self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
         case .hello, .request, .response, .entry, .acknowledgement, .offer, .resyncRequest, .refusal, .end, .exchange,
-            .exchangeReply, .accesses, .pull, .comparison, .evictions, .repair, .gossip, .topologyRequest, .topology:
+            .exchangeReply, .accesses, .pull, .comparison, .evictions, .repair, .gossip, .topologyRequest, .topology,
+            .leaseRequest, .lease, .grantRequest, .grant:
             return nil
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }

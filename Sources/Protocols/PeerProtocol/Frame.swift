@@ -71,6 +71,11 @@ public enum Frame {
         /// From cluster version 5 on.
         case outageQuery = 60
         case outageAnswer = 61
+        /// Between a gateway and a node, from cluster version 5 on.
+        case leaseRequest = 56
+        case lease = 57
+        case grantRequest = 58
+        case grant = 59
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.

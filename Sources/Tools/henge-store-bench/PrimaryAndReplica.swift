@@ -224,7 +224,8 @@ struct PrimaryAndReplica: ~Copyable {
             switch execution {
             case .done(.hit): return true
             case .done, .missed, .awaitsReplicas: return false
-            case .elsewhere, .later, .awaitsItem: preconditionFailure("the holder answered \(verb) with \(execution)")
+            case .elsewhere, .later, .awaitsItem, .awaitsHolders:
+                preconditionFailure("the holder answered \(verb) with \(execution)")
             }
         }
     }

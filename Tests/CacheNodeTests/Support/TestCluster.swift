@@ -423,7 +423,7 @@ final class TestCluster {
                     case .awaitsReplicas: return .pending
                     case .elsewhere(let peer): return .elsewhere(peer)
                     case .awaitsItem: return .awaitsItem
-                    case .later: return .later
+                    case .later, .awaitsHolders: return .later
                     }
                 }
             }

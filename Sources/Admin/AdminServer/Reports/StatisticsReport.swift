@@ -45,6 +45,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         package var writes: UInt64 = 0
         /// The bytes of values that the gateways' near caches had; nil from older nodes.
         package var savedBytes: UInt64?
+        /// Of `hits` and `misses`, those that gateways answered by themselves; nil from older nodes.
+        package var localReads: UInt64?
         /// As reported by the gateways that follow this node, whichever node executed them: failures, and all requests in
         /// the buckets of `bounds`.
         package var errors: UInt64 = 0
@@ -137,6 +139,8 @@ package struct Rates: Codable, Hashable, Sendable {
     package var diskWrittenBytes: Double?
     /// Bytes that gateways' near caches kept off the network; nil if there have never been any.
     package var nearSavedBytes: Double?
+    /// Of `reads`, those that gateways answered by themselves; nil if there have never been any.
+    package var localReads: Double?
 
     package init() {}
 
@@ -158,6 +162,7 @@ package struct Rates: Codable, Hashable, Sendable {
             (hits, misses, reads) = (hits + found, misses + missed, reads + found + missed)
             writes += rate(before.writes, after.writes)
             if let saved = after.savedBytes, saved > 0 { nearSavedBytes = rate(before.savedBytes ?? 0, saved) }
+            if let local = after.localReads, local > 0 { localReads = rate(before.localReads ?? 0, local) }
             errors += rate(before.errors, after.errors)
             for (bucket, count) in zip(buckets.indices, zip(before.counts, after.counts).map(rate)) {
                 buckets[bucket] += count
@@ -194,6 +199,7 @@ package struct Rates: Codable, Hashable, Sendable {
             if let hits = part.diskHits { diskHits = (diskHits ?? 0) + hits }
             if let bytes = part.diskWrittenBytes { diskWrittenBytes = (diskWrittenBytes ?? 0) + bytes }
             if let bytes = part.nearSavedBytes { nearSavedBytes = (nearSavedBytes ?? 0) + bytes }
+            if let local = part.localReads { localReads = (localReads ?? 0) + local }
         }
         hitRatio = mean(\.hitRatio, by: \.reads)
         evictedAgeSeconds = mean(\.evictedAgeSeconds, by: \.evictions)
@@ -207,6 +213,7 @@ package struct Rates: Codable, Hashable, Sendable {
         }
         hitRatio = hitRatio?.shortened
         nearSavedBytes = nearSavedBytes?.shortened
+        localReads = localReads?.shortened
         evictedAgeSeconds = evictedAgeSeconds?.shortened
         (diskHits, diskWrittenBytes) = (diskHits?.shortened, diskWrittenBytes?.shortened)
     }

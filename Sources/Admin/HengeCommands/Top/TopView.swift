@@ -102,6 +102,9 @@ struct TopView: LiveView {
             let use = CompactText.memory(disks.map(\.bytes).reduce(0, &+), of: disks.map(\.size).reduce(0, &+))
             facts += ["disk \(use)", "disk writes \(CompactText.bytes(overview.total?.diskWrittenBytes))/s"]
         }
+        if let total = overview.total, let local = total.localReads, total.reads > 0 {
+            facts.append("local reads \(CompactText.percent(min(1, local / total.reads)))")
+        }
         facts += ["errors \(CompactText.rate(overview.total?.errors))/s", "via \(status.node)"]
         let warnings = (status.warnings ?? []).prefix(Self.warningsMax).map { Line("warning: " + $0).cut(to: columns) }
         return StatusText.healthLines(status, columns: columns) + warnings + Line.facts(facts, columns: columns)

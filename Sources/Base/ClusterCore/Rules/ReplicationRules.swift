@@ -175,6 +175,59 @@ package struct ReplicationRules: RuleSet {
     /// The key of an entry includes its tenant.
     package var separatesNearTenants = true
 
+    // MARK: Local reads
+
+    /// A write revokes the grants of its key.
+    package var writesRevokeGrants = true
+    /// It runs only when the holders have confirmed, or their leases have ended.
+    package var writesAwaitHolders = true
+    /// A confirmation ends the wait before the lease does.
+    package var confirmationsEndWaits = true
+    /// A gateway uses a grant only under a lease.
+    package var localReadsNeedLease = true
+    /// It counts the lease from the sending of its request.
+    package var leasesCountFromRequest = true
+    /// The node counts it a quarter longer, for the rates of the clocks.
+    package var leasesAllowClockRates = true
+    /// The lease also ends by the gateway's wall clock, which runs on if the monotonic clock stops.
+    package var leasesFollowWallClock = true
+    /// A lease comes with all earlier revocations.
+    package var leasesCarryRevocations = true
+    /// A lease ends before the node's serving lease does.
+    package var leasesNeedServingLease = true
+    /// A new link ends the grants of the previous one.
+    package var newLinksEndGrants = true
+    /// A gateway uses no grant whose record the node may have dropped.
+    package var grantsExpire = true
+    /// A grant ends before its item expires.
+    package var grantsEndWithItems = true
+    /// Only a state that all replicas have is granted.
+    package var grantsNeedReplicas = true
+    /// An item that is marked stale or won is not granted.
+    package var grantsSpareStaleItems = true
+    /// A miss that cache-aside protects or observes is not granted.
+    package var grantsSpareCacheAsideMisses = true
+    /// Nothing is granted in a slice with a delayed flush.
+    package var grantsSpareDelayedFlushes = true
+    /// Only a key whose version has not changed between its reads is granted.
+    package var grantsNeedStableKeys = true
+    /// A miss of a key that was granted with a value waits as a write does.
+    package var missesRevokeGrants = true
+    /// So does a flush, for all keys of its slice.
+    package var flushesRevokeGrants = true
+    /// So does a handoff.
+    package var handoffsRevokeGrants = true
+    /// A node that loses a slice or its items without a request revokes their grants.
+    package var lossesRevokeGrants = true
+    /// A generation is ended or replaced only after its leases.
+    package var generationsOutlastLeases = true
+    /// A key with a kept delete is not read locally.
+    package var localReadsAwaitKeptDeletes = true
+    /// A gateway that confirms late gets no lease for a while.
+    package var suspendsSlowHolders = true
+    /// No gateway gets one while many writes wait long.
+    package var limitsLongWaits = true
+
     // MARK: Flushes by prefix
 
     /// A replica applies the rule of a flush.

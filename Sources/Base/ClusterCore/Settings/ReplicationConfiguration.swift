@@ -57,6 +57,10 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var inventoryMax = 4096
     /// The items that a node examines per second after a flush by prefix. An item on disk counts for 64 or more.
     package var flushSweepItemsPerSecond: UInt64 = 1_600_000
+    /// The keys of a node that gateways may read locally at a time; 0 refuses all grants.
+    package var grantsMax = 65_536
+    /// For how long a key is not granted after a write.
+    package var grantQuietMilliseconds: UInt64 = 1000
     /// Only simulations and tests switch a rule off.
     package var rules: ReplicationRules = .all
     package var clusterRules: ClusterRules = .all

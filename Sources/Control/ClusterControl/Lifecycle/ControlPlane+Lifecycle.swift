@@ -97,6 +97,7 @@ extension ControlPlane {
         } else if lifecycle.isHandingOff {
             progress.isHandoffDone = !progress.leadsOthers && !log.isWriting
         }
+        if replication.summary.hasLocalReads { progress.isHandoffDone = false }
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
         if primaryCount > 0, lifecycle.isDeparting { call.effects.append(.log(.leftBehind(slices: primaryCount))) }
         carryOut(action, &call)
@@ -114,6 +115,7 @@ extension ControlPlane {
             tickSoon(call.now.instant)
             advanceLifecycle(&call)
         case .handOffLead:
+            call.send(.endLocalReads)
             localLog.log.compactSoon()
             withLog(&call) { $0.handOffLead(now: $1, effects: &$2) }
             tickSoon(call.now.instant)

@@ -136,7 +136,7 @@ extension ControlPlane {
     private mutating func endGeneration(_ call: inout ControlCall) {
         guard !lifecycle.isStopping else { return }
         count(.lifeEnded, &call)
-        call.effects.append(.beginGeneration)
+        requestGeneration(&call)
     }
 
     /// Ends this node's generation after it has stopped serving, so that no node waits for its lease to expire.

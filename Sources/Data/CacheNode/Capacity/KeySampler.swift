@@ -94,6 +94,9 @@ struct KeySampler: ~Copyable {
     @inline(__always)
     mutating func countMiss() { misses &+= 1 }
 
+    /// Counts reads that a gateway has answered by itself.
+    mutating func countReads(_ count: Int, isHit: Bool) { if isHit { hits &+= count } else { misses &+= count } }
+
     /// Adds a read to the key's latest event, if that implies the same result.
     mutating func repeatRead(_ id: UInt64, isHit: Bool) -> Bool {
         guard let index = position(of: id) else { return false }

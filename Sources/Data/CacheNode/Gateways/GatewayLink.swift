@@ -2,7 +2,7 @@ package import ClusterCore
 package import PeerProtocol
 
 // A gateway is a data plane without a store, on an application's host. It is no member: it has a link to every node, on
-// which it may send requests and ask for the topology.
+// which it may send requests, and ask for the topology and for local reads.
 //
 //   gateway                                     node
 //   workers ──── requests ────────────────────▶ GatewayLink ─▶ GatewayAccess ─▶ router
@@ -82,7 +82,9 @@ package struct GatewayLink: Sendable {
             }
             guard rest.count >= Frame.headerBytes else { break }
             let kind = Frame.Kind(rawValue: rest[Frame.headerBytes - 1])
-            guard kind == .request || kind == .topologyRequest else { throw MalformedBytes() }
+            guard let kind,
+                kind == .request || kind == .topologyRequest || kind == .leaseRequest || kind == .grantRequest
+            else { throw MalformedBytes() }
             let frameBytes = 4 + Int(UInt32(littleEndian: rest.loadUnaligned(as: UInt32.self)))
             if frameBytes > frameBytesMax {
                 guard kind == .request else { throw MalformedBytes() }
@@ -100,6 +102,8 @@ package struct GatewayLink: Sendable {
             consumed += count
             if kind == .request {
                 try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
+            } else if kind != .topologyRequest {
+                try plane.receive(kind, body, ofGateway: access, from: peer, link: number, &turn)
             } else {
                 let request = try TopologyRequest(body)
                 report = request.report ?? report

@@ -52,6 +52,11 @@ package struct CommandCounters: Counts, Hashable {
     /// Reads that waited for another read's value, and those that needed a further request.
     package var nearWaits: UInt64 = 0
     package var nearRepeats: UInt64 = 0
+    /// Reads that a gateway answered without a node, and reads of its granted keys that it forwarded for lack of a lease.
+    package var localReads: UInt64 = 0
+    package var unleasedReads: UInt64 = 0
+    /// Of `gatewayHits` and `gatewayMisses`, those that gateways answered by themselves and reported.
+    package var gatewayLocalReads: UInt64 = 0
     package var logins: UInt64 = 0
     package var refusedLogins: UInt64 = 0
 
@@ -75,6 +80,9 @@ package struct CommandCounters: Counts, Hashable {
         nearFetchedBytes += routing.nearFetchedBytes
         nearWaits += routing.nearWaits
         nearRepeats += routing.nearRepeats
+        localReads += routing.localReads
+        unleasedReads += routing.unleasedReads
+        gatewayLocalReads += routing.gatewayLocalReads
     }
 }
 
@@ -97,4 +105,7 @@ struct RoutingCounters {
     var nearFetchedBytes: UInt64 = 0
     var nearWaits: UInt64 = 0
     var nearRepeats: UInt64 = 0
+    var localReads: UInt64 = 0
+    var unleasedReads: UInt64 = 0
+    var gatewayLocalReads: UInt64 = 0
 }

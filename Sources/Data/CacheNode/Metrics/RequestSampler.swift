@@ -53,6 +53,22 @@ struct RequestSampler: ~Copyable {
         }
     }
 
+    /// Counts that many requests with one key and outcome, and records those that are due.
+    mutating func add(
+        _ requests: UInt64,
+        of key: UnsafeRawBufferPointer,
+        _ outcome: RequestSamples.Outcome,
+        valueBytes: Int
+    ) {
+        var rest = requests
+        while rest >= left {
+            rest -= left
+            note(key, outcome, valueBytes: valueBytes)
+            draw()
+        }
+        left -= rest
+    }
+
     private func key(_ index: Int) -> UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: keys + index * StoredKey.bytesMax, count: Int(samples[index].keyBytes))
     }

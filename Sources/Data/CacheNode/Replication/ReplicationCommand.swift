@@ -59,6 +59,8 @@ package enum ReplicationCommand: Sendable {
     case leaseGained
     /// Hand off all slices.
     case stop
+    /// Revoke all grants, and give gateways no further lease. `stop` does that too.
+    case endLocalReads
     /// Whether this node is quarantined. It hands off all slices meanwhile.
     case quarantine(Bool)
     /// Stop serving all slices permanently, and reply with `checkpoint`.
@@ -110,6 +112,8 @@ package struct ShardSummary: Equatable, Sendable {
     package var items = 0
     package var bytes = 0
     package var disk = DiskEvidence()
+    /// Whether a gateway may read keys of this node locally, now or later.
+    package var hasLocalReads = false
 
     package init() {}
 }

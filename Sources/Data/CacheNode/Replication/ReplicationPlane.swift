@@ -73,6 +73,7 @@ package struct ReplicationPlane: ~Copyable {
     // MARK: - Commands
 
     package mutating func carryOut(_ command: ReplicationCommand, _ turn: inout Turn) {
+        revokeGrants(before: command, &turn)
         let now = turn.now.instant
         switch command {
         case .begin(let nodeGeneration):
@@ -144,8 +145,17 @@ package struct ReplicationPlane: ~Copyable {
         case .ask(let question, let logNumber):
             turn.signals.append(.answer(question, answer(question, now: now), logNumber: logNumber))
         case .confirm(let number): turn.signals.append(.confirmed(number))
+        case .endLocalReads: break
         }
         isBusy = true
+    }
+
+    private func revokeGrants(before command: ReplicationCommand, _ turn: inout Turn) {
+        switch command {
+        case .stop, .endLocalReads: if configuration.rules.generationsOutlastLeases { shards.holders.end(&turn) }
+        case .flush, .cacheAside, .itemRules, .discardItems: shards.withEach { $0.revokeGrants(&turn) }
+        default: break
+        }
     }
 
     private mutating func follow(_ table: SliceTable, _ changed: [Int]?, logNumber: Int, _ turn: inout Turn) {
@@ -281,6 +291,7 @@ package struct ReplicationPlane: ~Copyable {
         var (wantsLease, isQuiet, doClientsWait, pace) = (false, true, false, ClusterPace())
         var fresh = ShardSummary()
         fresh.tables = tableCount
+        fresh.hasLocalReads = shards.holders.advance(turn.context) && configuration.rules.generationsOutlastLeases
         if !hasCheckpoint { fresh.disk = diskWatch.sample(shards, now: now) }
         let (progress, areClientsSlow, ring) = (shards.replicaProgress, latency.areClientsSlow, ring)
         for index in 0..<shards.count {
@@ -307,7 +318,9 @@ package struct ReplicationPlane: ~Copyable {
         }
         if wantsLease { turn.signals.append(.wantsLease) }
         // Slices that change now will probably change again in a moment.
-        let isMoving = fresh.tables != summary.tables || fresh.census != summary.census
+        let isMoving =
+            fresh.tables != summary.tables || fresh.census != summary.census
+            || fresh.hasLocalReads != summary.hasLocalReads
         let isBalancing = shards.balanceMemory(now: turn.now)
         isBusy = isBalancing || !isQuiet || isMoving
         // Without a lease no slice gets further, and the cause may be that all members are busy.

@@ -31,6 +31,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Requests that a node has refused at a limit are repeated at this rate, besides one for each that it answers.
     private static var repeatsPerMillisecond: Int { 16 }
     private static var repeatMillisecondsMax: UInt64 { 250 }
+    /// Another process's request that waits for the holders of its key is returned after this long, so that this node does
+    /// not look silent.
+    private static var holderMillisecondsMax: UInt64 { 10 }
 
     private let inPlace = InPlace()
     private let worker: UInt16
@@ -42,7 +45,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     var deletes: DeleteKeeper
     var counters = RoutingCounters()
     private var forwarder: Forwarder<Delegate.Tag>
-    private var near: NearCache<Delegate>
+    var near: NearCache<Delegate>
     private var failover = FailoverReads()
     private var silent = SilentPeers()
     private var outages: OutageWatch
@@ -110,6 +113,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func connected(to peer: PeerNumber, _ now: Instant) {
         routes.connect(peer)
         forwarder.connect(peer)
+        near.local?.linkChanged(to: peer)
         outages.connected(to: peer, routes, now)
         requests.waits.wake(.primary)
     }
@@ -117,6 +121,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func disconnected(from peer: PeerNumber, _ now: Instant) {
         routes.disconnect(peer)
         silent.forget(peer)
+        near.local?.linkChanged(to: peer)
         outages.suspect(peer, routes, now)
         for id in requests.identifiers {
             guard let request = requests[id], case .forwarded(let asked) = request.pointee.state else { continue }
@@ -201,6 +206,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             follow(step, id, request, &delegate, &turn)
         case .later: follow(.awaitPrimaryRoom(.none), id, request, &delegate, &turn)
         case .awaitsItem: follow(.awaitRecord(hash: hash), id, request, &delegate, &turn)
+        case .awaitsHolders(let until): requests.wait(id, request, for: .holders(hash: hash), until: until)
         case .elsewhere(let hint): forward(id, request, to: hint, &delegate, &turn)
         }
     }
@@ -364,6 +370,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             let resendAt = request.pointee.resendAt
             if now < resendAt { return requests.wait(id, request, for: wait.reason, until: resendAt) }
         case .record: peer = routes.own
+        case .holders: break
         case .refill: request.pointee.endRefillWait(isTimeout: wait.until <= now, now)
         case .window, .fetch, .clientRoom, .replicaStep:
             peer = destination(slice, isPlainRead: request.pointee.isPlainRead, now)
@@ -420,6 +427,26 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         var wait = WaitTable.Wait(waiter: .remote(caller, id: frame.id, frame: kept), reason: .record(hash: hash))
         wait.until = readRecord(hash, now)
         wait.bytes = WaitTable.waiterBytes + (kept?.count ?? 0) + unreserved
+        requests.waits.add(wait)
+        return nil
+    }
+
+    /// The same for one whose key gateways may still read locally.
+    mutating func awaitHolders(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        for caller: RemoteCaller,
+        until: Instant,
+        _ now: Instant
+    ) -> PeerReply? {
+        // No coordinator repeats the removal that follows a refused value.
+        let kept = frame.id == 0 && frame.verb == .discard ? frame.encoded : nil
+        guard requests.waits.remote.bytes < configuration.buffers.pendingLookupBytes || kept != nil else {
+            return .later
+        }
+        var wait = WaitTable.Wait(waiter: .remote(caller, id: frame.id, frame: kept), reason: .holders(hash: hash))
+        wait.until = min(until, now.advanced(byMilliseconds: Self.holderMillisecondsMax))
+        wait.bytes = WaitTable.waiterBytes
         requests.waits.add(wait)
         return nil
     }

@@ -11,7 +11,7 @@ package struct GatewayAccess: Hashable, Sendable {
     private static let prefixWithoutTenant: StaticString = "\n\0\0\0\0"
 
     /// By number; nil for all.
-    private let tenants: [UInt32]?
+    let tenants: [UInt32]?
     private let rights: Rights
     /// The key has `*`, which lets a client without a tenant flush all tenants.
     private let flushesTenants: Bool

@@ -12,6 +12,8 @@ struct LocalShards {
 
     var disk: DiskLog? { table._withUnsafeGuaranteedRef { $0.disk } }
 
+    var holders: HolderBook { table._withUnsafeGuaranteedRef { $0.holders } }
+
     /// The shard that a slice is in.
     @inline(__always)
     func index(of slice: Int) -> Int { table._withUnsafeGuaranteedRef { $0.index(of: slice) } }

@@ -17,8 +17,13 @@ struct PeerRequestServer {
         case served(ServedRequest)
         /// It was not executed, so its sender will repeat it or give up.
         case refused
-        /// Nothing was sent, because the item is on disk.
-        case awaitsItem
+        case waits(Obstacle)
+    }
+
+    /// Why nothing was sent yet; see `Execution`.
+    enum Obstacle {
+        case item
+        case holders(until: Instant)
     }
 
     private let worker: UInt16
@@ -50,7 +55,7 @@ struct PeerRequestServer {
         turn.send(to: .link(link)) { ResponseFrame(id: id, reply: reply).append(to: &$0) }
     }
 
-    /// Serves a request about one key. Returns false, without a response, if its item has to be read from the disk first.
+    /// Serves a request about one key. Returns what it has to wait for, if it has got no response.
     @inline(__always)
     func serve(
         _ frame: RequestFrame,
@@ -59,13 +64,13 @@ struct PeerRequestServer {
         _ routes: borrowing RouteTable,
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
-    ) -> Bool {
+    ) -> Obstacle? {
         switch execute(frame, hash: hash, from: caller.peer, link: caller.link, routes, &counters, &turn) {
         case .served(let served): count(served, frame, caller, &counters)
         case .refused: break
-        case .awaitsItem: return false
+        case .waits(let obstacle): return obstacle
         }
-        return true
+        return nil
     }
 
     /// Responds to a request that does not wait for its item.
@@ -149,7 +154,7 @@ struct PeerRequestServer {
                 let origin = Origin(worker: worker, link: link, id: frame.id)
                 let head = shard.pointee.cacheAsideMiss(frame, hash: hash, origin: origin, turn.context)
                 return respond(to: frame, withMiss: head ?? PeerReply.miss().head, link, &turn)
-            case .awaitsItem: return .awaitsItem
+            case .awaitsItem: return .waits(.item)
             case .elsewhere: break
             }
         }
@@ -188,7 +193,8 @@ struct PeerRequestServer {
             let bytes =
                 frame.isNonIdempotent ? nil : shard.pointee.valueBytes(hash: hash, key: frame.key, now: turn.now)
             return .served(ServedRequest(frame, foundBytes: bytes))
-        case .awaitsItem: return .awaitsItem
+        case .awaitsItem: return .waits(.item)
+        case .awaitsHolders(let until): return .waits(.holders(until: until))
         case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, link, routes, &turn)
         }
         return .refused
@@ -251,7 +257,7 @@ struct PeerRequestServer {
             guard next == nil || nodeGeneration != nil else { break }
             turn.send(to: .link(link)) { ResponseFrame.appendReferral(id: frame.id, check, next: nodeGeneration, &$0) }
             return .refused
-        case .awaitsItem: return .awaitsItem
+        case .awaitsItem: return .waits(.item)
         case .unavailable: break
         }
         send(.notPrimary(epoch: 0), as: frame.id, link, &turn)

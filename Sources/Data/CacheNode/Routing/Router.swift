@@ -25,6 +25,10 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private let shards: LocalShards?
     private let prefetcher: BatchPrefetcher
     private let server: PeerRequestServer
+    /// Nil without a store.
+    private let grants: GrantServer?
+    /// Whether `readLocally` may answer.
+    let readsLocally: Bool
     private var frames: FramePrefetcher<Delegate>
     private var coordinator: Coordinator<Delegate>
     private var sweeps: Sweeps
@@ -49,6 +53,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         self.shards = shards
         prefetcher = BatchPrefetcher(shards)
         server = PeerRequestServer(worker: worker, shards: shards, configuration: configuration)
+        grants = shards.map { GrantServer(worker: worker, shards: $0, buffers: configuration.buffers) }
+        readsLocally = configuration.near.localAfterMilliseconds != nil
         frames = FramePrefetcher(shards)
         coordinator = Coordinator(
             worker: worker,
@@ -283,7 +289,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             shards.unlock(index)
             let added = add(entry, caller, isExecuted: true, &delegate, turn.now.instant).id
             precondition(added == id, "request \(added) was executed as \(id)")
-        case .missed, .later, .awaitsItem, .elsewhere:
+        case .missed, .later, .awaitsItem, .awaitsHolders, .elsewhere:
             shards.unlock(index)
             suspend(entry, execution, caller, &delegate, &turn)
         }
@@ -325,6 +331,81 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// See `LocalShards.statistics`.
     func storeStatistics(tenant: UInt32) -> StoreStatistics { shards?.statistics(tenant: tenant) ?? StoreStatistics() }
+
+    // MARK: - Local reads
+
+    /// Answers a prepared plain read at a gateway without a node, if it may. Returns whether it did.
+    ///
+    /// - Parameter isShort: the caller has memory for tiny values only.
+    @inline(never)
+    mutating func readLocally(
+        _ entry: Submitted,
+        of caller: Delegate.Caller,
+        isShort: Bool,
+        _ delegate: inout Delegate,
+        _ turn: inout Turn
+    ) -> Bool {
+        if coordinator.deletes.mayHoldBack, configuration.rules.localReadsAwaitKeptDeletes,
+            coordinator.deletes.holdsBack(entry.pointee.frame.key)
+        {
+            return false
+        }
+        guard
+            let reply = coordinator.near.local?.read(
+                entry.pointee.frame,
+                hash: entry.pointee.hash,
+                valueBytesMax: isShort ? configuration.buffers.tinyBytes : .max,
+                coordinator.routes,
+                &coordinator.counters,
+                &turn
+            )
+        else { return false }
+        delegate.answer(reply, entry, of: caller)
+        return true
+    }
+
+    /// A node's `lease` or `grant` frame.
+    mutating func receiveLocal(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        from peer: PeerNumber,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        guard readsLocally else { throw MalformedBytes() }
+        if kind == .lease {
+            let frame = try LeaseFrame(body)
+            coordinator.near.local?.receive(frame, from: peer, &turn)
+        } else {
+            let frame = try GrantFrame(body)
+            coordinator.near.local?.receive(frame, from: peer, turn.now)
+        }
+    }
+
+    /// A gateway's `leaseRequest` or `grantRequest` frame.
+    mutating func serveLocal(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        _ access: GatewayAccess,
+        for caller: RemoteCaller,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) {
+        guard let grants else { throw MalformedBytes() }
+        if kind == .leaseRequest {
+            grants.serve(try LeaseRequest(body), access, for: caller, &coordinator.counters, &turn)
+        } else {
+            grants.serve(try GrantRequest(body), access, for: caller, &turn)
+        }
+    }
+
+    @inline(never)
+    private mutating func take(_ notice: HolderNotice, _ delegate: inout Delegate, _ turn: inout Turn) {
+        switch notice {
+        case .revocations(let link): grants?.sendRevocations(to: link, &turn)
+        case .confirmed(let hash):
+            coordinator.requests.waits.wake(.holders(hash: hash))
+            runWoken(&delegate, &turn)
+        }
+    }
 
     // MARK: - Waits
 
@@ -457,6 +538,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
         let origin = completion.origin
         if origin.link == 0, Sweeps.isSweep(origin.id) {
+            if let notice = HolderNotice(completion) { return take(notice, &delegate, &turn) }
             return sweeps.complete(completion, &delegate, &turn)
         }
         if origin.link != 0 || origin.peer != .none {
@@ -575,22 +657,36 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         isDiskLate: Bool,
         _ turn: inout Turn
     ) {
-        if server.serve(frame, hash: hash, for: caller, coordinator.routes, &coordinator.counters, &turn) { return }
-        awaitRecord(frame, hash: hash, for: caller, isDiskLate: isDiskLate, &turn)
+        guard
+            let obstacle = server.serve(
+                frame,
+                hash: hash,
+                for: caller,
+                coordinator.routes,
+                &coordinator.counters,
+                &turn
+            )
+        else { return }
+        wait(for: obstacle, frame, hash: hash, for: caller, isDiskLate: isDiskLate, &turn)
     }
 
-    /// Lets another process's request wait for its item, which is on disk, or responds why it does not.
+    /// Lets another process's request wait, or responds why it does not.
     @inline(never)
-    private mutating func awaitRecord(
+    private mutating func wait(
+        for obstacle: PeerRequestServer.Obstacle,
         _ frame: RequestFrame,
         hash: UInt64,
         for caller: RemoteCaller,
         isDiskLate: Bool,
         _ turn: inout Turn
     ) {
-        if let reply = coordinator.awaitRecord(frame, hash: hash, for: caller, isDiskLate: isDiskLate, turn.now) {
-            server.respond(to: frame, reply, caller, &coordinator.counters, &turn)
-        }
+        let reply =
+            switch obstacle {
+            case .item: coordinator.awaitRecord(frame, hash: hash, for: caller, isDiskLate: isDiskLate, turn.now)
+            case .holders(let until):
+                coordinator.awaitHolders(frame, hash: hash, for: caller, until: until, turn.now.instant)
+            }
+        if let reply { server.respond(to: frame, reply, caller, &coordinator.counters, &turn) }
     }
 
     // MARK: - Time

@@ -16,6 +16,8 @@ enum WaitReason: Hashable {
     case refill(hash: UInt64)
     /// Another read is fetching its value for the near cache.
     case fetch(leader: UInt64)
+    /// Gateways may still read its key locally.
+    case holders(hash: UInt64)
     /// A failed delete of its key has to be carried out first.
     case keptDelete
     /// The next step of an attempt in `FailoverReads` is not due yet.

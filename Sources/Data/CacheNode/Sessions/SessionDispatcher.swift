@@ -277,6 +277,17 @@ struct SessionDispatcher: ~Copyable {
                 return true
             }
         }
+        if router.readsLocally, entry.pointee.isPlainRead, !entry.pointee.details.format.concernsAccesses,
+            router.readLocally(
+                entry,
+                of: .passUnretained(session),
+                isShort: responder.budget.isShort,
+                &responder,
+                &turn
+            )
+        {
+            return true
+        }
         if responder.budget.isShort, deferLocalValue(entry, session, &router, turn.now) { return true }
         router.submit(
             entry,

@@ -66,6 +66,16 @@ extension Metrics {
             UInt64(facts.buffers.nearBytes)
         )
         page.gauge("henge_near_limit_bytes", "The size of the near cache, in bytes.", UInt64(limitBytes))
+        page.counter(
+            "henge_local_reads_total",
+            "Reads that this gateway answered without a node.",
+            facts.commands.localReads
+        )
+        page.counter(
+            "henge_local_reads_unleased_total",
+            "Reads of granted keys that went to a node, because this gateway had no lease.",
+            facts.commands.unleasedReads
+        )
     }
 
     /// A node's view of the gateways.
@@ -74,7 +84,7 @@ extension Metrics {
         page.counter(
             "henge_gateway_saved_bytes_total",
             "Bytes of values that this node did not send, because a gateway's near cache had them.",
-            facts.omittedBytes
+            facts.shards.omittedBytes
         )
         page.gauge("henge_gateways", "Gateways that are connected to this node.", UInt64(statistics.gateways))
         page.gauge("henge_gateway_links", "Connections from gateways to this node.", UInt64(statistics.links))
@@ -104,5 +114,53 @@ extension Metrics {
         for (operation, part) in reported { page.histogram(duration, [("operation", operation)], part.histogram) }
         page.family(errors, "counter", "Client requests that failed at the gateways that report to this node.")
         for (operation, part) in reported { page.sample(errors, [("operation", operation)], part.errors) }
+        localReads(facts, &page)
+    }
+
+    private static func localReads(_ facts: NodeStatistics, _ page: inout Page) {
+        let (shards, holders) = (facts.shards, facts.holders)
+        page.counter(
+            "henge_gateway_local_reads_total",
+            "Reads of this node's keys that gateways answered by themselves. They count in henge_gateway_requests_total too.",
+            facts.commands.gatewayLocalReads
+        )
+        page.gauge(
+            "henge_local_keys",
+            "Keys that are granted for local reads, or were a moment ago.",
+            UInt64(facts.grants.count)
+        )
+        page.gauge(
+            "henge_local_keys_limit",
+            "The most keys that this node grants for local reads.",
+            UInt64(facts.grants.countMax)
+        )
+        page.gauge(
+            "henge_local_holders",
+            "Links of gateways that have asked for a lease in the last minute.",
+            UInt64(holders.holders)
+        )
+        page.counter("henge_local_grants_total", "Grants for local reads that were given or renewed.", shards.grants)
+        page.counter("henge_local_revocations_total", "Keys whose grants were revoked.", shards.revocations)
+        page.counter(
+            "henge_local_waits_total",
+            "Attempts that waited for gateways to give up a key.",
+            shards.holderWaits
+        )
+        page.counter(
+            "henge_local_long_waits_total",
+            "Keys whose writes waited over 20 ms, until the lease of a silent gateway had ended.",
+            shards.longHolderWaits
+        )
+        let (overflows, suspensions) = ("henge_local_overflows_total", "henge_local_suspensions_total")
+        page.family(
+            overflows,
+            "counter",
+            "Grants and leases that were refused because of the limit on keys or on links."
+        )
+        page.sample(overflows, [("limit", "keys")], shards.grantOverflows)
+        page.sample(overflows, [("limit", "links")], holders.overflows)
+        page.family(suspensions, "counter", "Times that one slow link, or all links, got no lease for a while.")
+        page.sample(suspensions, [("scope", "link")], holders.suspensions)
+        page.sample(suspensions, [("scope", "node")], holders.totalSuspensions)
     }
 }

@@ -1,6 +1,7 @@
 import Accounts
 package import CacheNode
 package import CacheStore
+import ClusterControl
 package import ClusterCore
 import Reactor
 import Synchronization
@@ -31,8 +32,10 @@ package struct NodeStatistics: Sendable {
     package var linkCorkLimits: UInt64
     /// Bytes of frames sent to members in other zones.
     package var crossZoneBytes: UInt64
-    /// The bytes of values that this node did not send, because a gateway's near cache had them.
-    package var omittedBytes: UInt64
+    package var shards: ShardCounters
+    /// The keys that gateways may read locally, their limit, and the links that do.
+    package var grants: (count: Int, countMax: Int)
+    package var holders: HolderBook.Statistics
     /// A gateway's connections that nodes closed during the handshake.
     package var refusalsByNodes: UInt64
     /// The longest that an answer has waited for replicas.
@@ -57,8 +60,10 @@ extension SharedState {
         let source = RuntimeStatistics(shared: self)
         var store = StoreStatistics()
         var longestPauseNanoseconds: UInt64 = 0
+        var grantCount = 0
         shards?.withEach {
             store.add($0.storeStatistics)
+            grantCount += $0.grantCount
             longestPauseNanoseconds = max(longestPauseNanoseconds, $0.longestPauseNanoseconds)
         }
         var commands = CommandCounters()
@@ -83,7 +88,9 @@ extension SharedState {
             staleTurns: counters.staleTurns.load(ordering: .relaxed),
             linkCorkLimits: traffic { $0.linkCorkLimits.load(ordering: .relaxed) },
             crossZoneBytes: traffic { $0.crossZoneBytes.load(ordering: .relaxed) },
-            omittedBytes: shardCounters().omittedBytes,
+            shards: shardCounters(),
+            grants: (grantCount, configuration.control.replication.grantsMax),
+            holders: shards?.holders.statistics ?? HolderBook.Statistics(),
             refusalsByNodes: counters.refusalsByNodes.load(ordering: .relaxed),
             longestPauseNanoseconds: longestPauseNanoseconds,
             resyncWindowBytes: replication.windowBytes.load(ordering: .relaxed),

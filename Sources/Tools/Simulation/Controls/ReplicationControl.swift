@@ -121,7 +121,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes + reservations + flushes
+        + votes + reservations + flushes + localReads
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -290,6 +290,8 @@ final class SimulatedNode {
     /// The machine is off, so connection attempts are not even refused.
     var isPoweredOff = false
     var takesClients = true
+    /// When its last process ended.
+    var endedAt: UInt64?
 
     var directory: DataDirectory
     var backup: DataDirectory?

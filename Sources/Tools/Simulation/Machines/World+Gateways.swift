@@ -89,6 +89,9 @@ extension World {
         // Small, so that entries are evicted. The first gateway keeps values of any size.
         configuration.near.memoryBytes = NearRaceScript.memoryBytes
         if machine === gatewayMachines.first { configuration.near.valueBytesMin = 0 }
+        if options.load.hasLocalReads {
+            configuration.near.localAfterMilliseconds = machine === gatewayMachines.first ? 50 : 0
+        }
         process.keptDeletes = makeKeptDeletes(handoff?.deletes)
         let plane = DataPlane(
             worker: 0,
@@ -123,6 +126,29 @@ extension World {
         run(milliseconds: milliseconds)
         for process in paused { resume(process) }
     }
+
+    func cutGateways(milliseconds: UInt64) {
+        setGatewaysCut(true)
+        run(milliseconds: milliseconds)
+        setGatewaysCut(false)
+    }
+
+    func setGatewaysCut(_ isCut: Bool) {
+        log("the gateways are \(isCut ? "cut off" : "reachable again")")
+        faults.noteFault(of: .gateways)
+        network.areGatewaysCut = isCut
+        if !isCut { release() }
+    }
+
+    func slewGateways(thousandths: Int64) {
+        log("the clocks of the gateways are slewed by \(thousandths) thousandths")
+        for machine in gatewayMachines { machine.clock.slew(thousandths: thousandths, at: time) }
+        faults.noteFault(of: .gateways)
+        monitor.hasHadClockFault = true
+    }
+
+    /// The reads that gateways have answered by themselves.
+    var localReadCount: UInt64 { processes.flatMap(\.workers).reduce(0) { $0 + $1.plane.counters.localReads } }
 
     /// Runs for that long while no topology reaches a gateway. Other traffic is not affected.
     func delayFeeds(milliseconds: UInt64) {

@@ -38,6 +38,8 @@ extension World {
         replication.reads = options.reads
         replication.rules = options.rules.replication
         replication.clusterRules = options.rules.cluster
+        // The clients write most keys every second.
+        (replication.grantQuietMilliseconds, replication.grantsMax) = (10, 512)
         if let rate = options.load.sweepItemsPerSecond { replication.flushSweepItemsPerSecond = rate }
         if let count = options.load.outcomesMax { replication.requestsKnownMax = count }
         if let bytes = options.load.snapshotBytesMax {
@@ -138,8 +140,19 @@ extension World {
         if let disk { startDisk(disk.driver, in: process, kept: kept) }
         reportDiskTier(of: process)
         adopt(handoff?.clients ?? [], process)
-        for thread in process.threads { finishTurn(process, thread) }
+        if handoff == nil { awaitLocalLeases(process) }
+        for thread in process.threads where !process.isPaused { finishTurn(process, thread) }
         release()
+    }
+
+    /// The shell's wait before a start. Most starts are later anyway, and do without it.
+    private func awaitLocalLeases(_ process: Process) {
+        let wait = LocalLease.settleMilliseconds * 1_000_000
+        guard options.load.hasLocalReads, options.rules.replication.generationsOutlastLeases,
+            let endedAt = process.node.endedAt, time < endedAt + wait
+        else { return }
+        (process.isPaused, process.pausedAt) = (true, time)
+        schedule(.application { [unowned self] in if process.isPaused { resume(process) } }, after: wait)
     }
 
     /// Starts every member that is not running.
@@ -230,6 +243,7 @@ extension World {
         watchTier(of: process)
         process.disk?.end()
         process.isAlive = false
+        process.node.endedAt = time
         process.isPaused = false
         process.backlog = []
         if process.node.process === process { process.node.process = nil }

@@ -14,6 +14,8 @@ struct Network {
     var slowMicroseconds: ClosedRange<UInt64> = 500...8000
     /// Topologies for gateways arrive no earlier.
     var feedsResumeAt: UInt64 = 0
+    /// Nothing passes between the gateways and the nodes.
+    var areGatewaysCut = false
     var sick = SickMachines()
     static let usualDuplicateThousandths: UInt64 = 5
     static let usualDelayMicroseconds: ClosedRange<UInt64> = 50...300

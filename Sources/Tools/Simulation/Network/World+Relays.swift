@@ -19,7 +19,8 @@ extension World {
 
     /// Whether nothing of a connection passes from one of its machines to the other.
     func isBlocked(_ connection: Connection, _ source: Int, _ target: Int) -> Bool {
-        isBlocked(source, target, through: connection.relay)
+        (network.areGatewaysCut && connection.opener.gateway != nil)
+            || isBlocked(source, target, through: connection.relay)
     }
 
     private func isBlocked(_ source: Int, _ target: Int, through relay: Process?) -> Bool {

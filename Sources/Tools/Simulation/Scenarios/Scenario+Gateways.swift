@@ -20,6 +20,12 @@ extension Scenario {
         return scenario
     }
 
+    private static func local(_ name: String, _ race: LocalRace) -> Scenario {
+        var scenario = withTwoGateways(name, [.localRace(race)])
+        (scenario.clients, scenario.load.hasLocalReads) = (0, true)
+        return scenario
+    }
+
     /// Few large values, which several clients of each gateway read at once.
     private static var hotValues: Scenario {
         var scenario = withTwoGateways(
@@ -34,6 +40,8 @@ extension Scenario {
 
     static let ofGateways: [Scenario] = [
         hotValues,
+        local("local reads across a quick reboot", .reboot),
+        local("local reads across a hot restart", .restart),
         near("near caches during a failover", .failover),
         near("near caches with reads from replicas", .repeated, reads: .nearest),
         withTwoGateways(

@@ -90,6 +90,10 @@ package struct Scenario: Sendable {
         case setGatewaySeeds([Int])
         /// Runs for that many milliseconds, in which no topology reaches a gateway.
         case delayFeeds(UInt64)
+        /// Runs for that many milliseconds, in which nothing passes between the gateways and the nodes.
+        case cutGateways(UInt64)
+        /// Makes the gateways' clocks run faster by so many thousandths, or slower if negative.
+        case slewGateways(Int64)
         /// So many new machines form a second cluster.
         case addCluster(Int)
         /// Both machines are killed, and each gets the address of the other.
@@ -196,6 +200,7 @@ package struct Scenario: Sendable {
         case expectRecovered(Int)
         case diskRace(DiskRace)
         case nearRace(NearRace)
+        case localRace(LocalRace)
         case linkRace(LinkRace)
         case outageRace(OutageRace)
         /// Until the next `heal`.
@@ -346,6 +351,7 @@ extension Scenario {
         }
         checkStrict(world, strictErrors)
         world.checkRaces()
+        if load.hasLocalReads { world.log("local reads: \(world.localReadCount)") }
         let kinds = Frame.Kind.allCases.filter { world.frames[Int($0.rawValue)] > 0 }
         world.log("frames: " + kinds.map { "\($0) \(world.frames[Int($0.rawValue)])" }.joined(separator: ", "))
         return Outcome(
@@ -509,6 +515,9 @@ extension Scenario {
         case .linkRace(let race): LinkRaceScript(world, race).run()
         case .outageRace(let race): OutageRaceScript(world)?.run(race)
         case .nearRace(let race): NearRaceScript(world)?.run(race)
+        case .localRace(let race): LocalRaceScript(world)?.run(race)
+        case .cutGateways(let milliseconds): world.cutGateways(milliseconds: milliseconds)
+        case .slewGateways(let thousandths): world.slewGateways(thousandths: thousandths)
         }
     }
 

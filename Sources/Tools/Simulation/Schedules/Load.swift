@@ -51,6 +51,8 @@ package struct Load: Hashable, Sendable {
     package var hasTenants = false
     /// Each start and each reload of a node draws its compression anew.
     package var hasCompression = false
+    /// Gateways read locally: the first after 50 ms without a change, the others from a key's first read.
+    package var hasLocalReads = false
     /// The registers whose number begins with 1 are sessions. Otherwise no key is.
     package var hasSessions = false
     package var afterOutage = OutagePolicy.auto

@@ -7,7 +7,7 @@ extension Scenario {
 
     /// Successive seeds that have an opening take them in turn.
     static func opening(seed: UInt64) -> Scenario? {
-        guard seed.isMultiple(of: openingOneIn) else { return nil }
+        guard seed.isMultiple(of: openingOneIn) else { return LocalReadDraw.opening(seed: seed) }
         var random = Xoshiro256(seed: seed ^ 0x6f70_656e)
         let texts = openings(using: &random)
         do throws(ScheduleError) {

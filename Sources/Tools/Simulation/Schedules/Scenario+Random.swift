@@ -151,6 +151,7 @@ extension Scenario {
             scenario.load.afterOutage = [.auto, .auto, .auto, .flush, .keep][Int(draw / 2 % 5)]
         }
         if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
+        if !isPlain { LocalReadDraw.apply(to: &scenario, seed: seed) }
         return scenario
     }
 

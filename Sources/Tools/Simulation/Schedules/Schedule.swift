@@ -17,7 +17,7 @@ package struct Schedule: Sendable {
         case sessions, afterOutage
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
-        case sweep
+        case sweep, localReads
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
     }
@@ -91,6 +91,7 @@ package struct Schedule: Sendable {
         if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
+        if load.hasLocalReads { options.append("localReads=true") }
         if load.hasSessions { options.append("sessions=true") }
         if load.afterOutage != .auto { options.append("afterOutage=\(load.afterOutage.rawValue)") }
         if load.diesWithPower { options.append("diesWithPower=true") }
@@ -177,6 +178,7 @@ package struct Schedule: Sendable {
         case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()
+        case .localReads: scenario.load.hasLocalReads = try flag()
         case .pipeline: scenario.load.pipelineCountMax = try count(1...10_000)
         case .sessions: scenario.load.hasSessions = try flag()
         case .afterOutage:

@@ -12,6 +12,7 @@ extension Scenario.Step {
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
         case limitSavedStore
+        case cutGateways, slewGateways, localRace
         case reserve, flood, checkReservations
         case flushPrefix, awaitSweep
         case awaitVoters, keepVoters, awaitRing
@@ -148,6 +149,9 @@ extension Scenario.Step {
         case .linkRace(let race): "linkRace \(race)"
         case .outageRace(let race): "outageRace \(race)"
         case .nearRace(let race): "nearRace \(race)"
+        case .localRace(let race): "localRace \(race)"
+        case .cutGateways(let milliseconds): "cutGateways \(milliseconds)"
+        case .slewGateways(let thousandths): "slewGateways \(thousandths)"
         }
     }
 
@@ -284,6 +288,11 @@ extension Scenario.Step {
         case .linkRace: self = .linkRace(try words.choice("race"))
         case .outageRace: self = .outageRace(try words.choice("race"))
         case .nearRace: self = .nearRace(try words.choice("race"))
+        case .localRace: self = .localRace(try words.choice("race"))
+        case .cutGateways: self = .cutGateways(try words.number("a time"))
+        case .slewGateways:
+            let limit = MachineClock.slewThousandthsMax
+            self = .slewGateways(try words.number("a number of thousandths", in: -limit...limit))
         case .diskRace: self = .diskRace(try words.choice("race"))
         case nil: throw ScheduleError("there is no step '\(verb)'")
         }
@@ -324,7 +333,8 @@ extension Scenario.Step {
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
             .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster, .setCacheAside, .race,
-            .referenceLoad, .burst, .readBursts, .checkBursts, .diskRace, .nearRace, .outageRace:
+            .referenceLoad, .burst, .readBursts, .checkBursts, .diskRace, .nearRace, .outageRace, .localRace,
+            .cutGateways, .slewGateways:
             []
         }
     }
@@ -376,10 +386,11 @@ extension Scenario.Step {
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
             .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,
-            .replaceMachine, .slowDisk, .setClock, .slewClock, .breakDisk, .restoreDisk, .copyDisk, .sicken:
+            .replaceMachine, .slowDisk, .setClock, .slewClock, .breakDisk, .restoreDisk, .copyDisk, .sicken,
+            .cutGateways, .slewGateways:
             .fault
         case .loss, .lossOfAll, .slow, .late, .form, .allowSecondCluster, .bearLoad, .diskRace, .nearRace, .linkRace,
-            .outageRace:
+            .outageRace, .localRace:
             .generalFault
         }
     }

@@ -94,6 +94,8 @@ struct RefillGuard: ~Copyable {
 
     // MARK: - Reads
 
+    func covers(_ key: UnsafeRawBufferPointer) -> Bool { prefixes.index(of: key) != nil }
+
     /// The reply to a read that has found nothing; nil if the key has none of the prefixes.
     mutating func miss(_ key: Key, role: CacheAsideRole, origin: Origin, now: UInt64) -> ReplyHead? {
         guard let prefix = prefixes.index(of: key.bytes) else { return nil }

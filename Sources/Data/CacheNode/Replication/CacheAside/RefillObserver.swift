@@ -36,6 +36,8 @@ struct RefillObserver: ~Copyable {
     /// The counts by prefix.
     var statistics: [String: ObservedCounts] { Dictionary(zip(prefixes.names, counts)) { first, _ in first } }
 
+    func covers(_ key: UnsafeRawBufferPointer) -> Bool { prefixes.index(of: key) != nil }
+
     mutating func adopt(_ settings: CacheAsideSettings, sessions: SessionPrefixes) {
         guard exchange(&self.settings, with: settings) != settings || prefixes.sessions != sessions else { return }
         let before = statistics

@@ -61,6 +61,11 @@ struct ShardCacheAside: ~Copyable {
 
     // MARK: - Reads
 
+    /// Whether the primary has to see each miss of the key.
+    func watchesMisses(of key: UnsafeRawBufferPointer) -> Bool {
+        refills?.covers(key) == true || observer?.covers(key) == true
+    }
+
     /// Called when a request has found its item.
     @inline(__always)
     mutating func didFind(_ frame: RequestFrame) {

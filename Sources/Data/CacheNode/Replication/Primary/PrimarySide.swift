@@ -410,16 +410,21 @@ struct PrimarySide: ~Copyable {
 
     /// Returns the keeper's next step; nil once there is none.
     ///
-    /// - Parameter waiting: gets what the slice waits for, if a later tick may bring a step.
+    /// - Parameters:
+    ///   - isHeld: gateways may still read keys of the slice locally, so the next primary must not begin.
+    ///   - waiting: gets what the slice waits for, if a later tick may bring a step.
     func nextStep(
         _ change: borrowing StateChange,
         _ own: NodeSlot,
+        isHeld: Bool,
         _ waiting: inout SliceSchedule.Waiting,
         _ core: inout ShardCore,
         _ context: Context
     ) -> SliceKeeper.Step? {
         let (slice, view, mayResync) = (change.slice, change.slice.view, resyncs.hasRoom(core))
-        let situation = SliceKeeper.Situation(slice, own, mayResync: mayResync, &waiting, &core, context)
+        if isHeld, slice.servingEpoch == 0 { return nil }
+        var situation = SliceKeeper.Situation(slice, own, mayResync: mayResync, &waiting, &core, context)
+        if isHeld { situation.hasUnanswered = true }
         if let step = change.state.keeper.next(view, situation) { return step }
         // A replica may catch up without an event here once its resync is over. One that stops is not to be added.
         let hasCandidate = slice.state.streams.all.contains { stream in

@@ -53,6 +53,13 @@ package struct ShardCounters: Counts {
     package var visitedSlices: UInt64 = 0
     /// Value bytes that were not sent because a gateway's near cache had them.
     package var omittedBytes: UInt64 = 0
+    /// Grants for local reads: those given or renewed, those refused by a full table, and those revoked.
+    package var grants: UInt64 = 0
+    package var grantOverflows: UInt64 = 0
+    package var revocations: UInt64 = 0
+    /// Attempts that waited for a revocation, and waits that lasted until the end of a lease that was under half over.
+    package var holderWaits: UInt64 = 0
+    package var longHolderWaits: UInt64 = 0
 
     package init() {}
 }

@@ -27,8 +27,9 @@ struct ShardFeatures: ~Copyable {
     var sampling = ShardSampling()
     var hints: AccessReports
     var evictions = SharedEvictions()
+    var grants: ShardGrants
 
-    init(slices: Range<Int>, nodeMemoryBytes: Int, _ configuration: ReplicationConfiguration) {
+    init(slices: Range<Int>, nodeMemoryBytes: Int, _ configuration: ReplicationConfiguration, holders: HolderBook) {
         // The list of recent writes takes at most a 64th as much memory as the items.
         let writesMax = nodeMemoryBytes / (Slice.count / slices.count) / 64 / RecentWrites.entryBytes
         recentWrites = RecentWrites(
@@ -36,6 +37,7 @@ struct ShardFeatures: ~Copyable {
             countMax: min(configuration.recentWritesMax * slices.count / Slice.count, writesMax)
         )
         hints = AccessReports(slices: slices)
+        grants = ShardGrants(slices: slices.count, configuration, book: holders)
     }
 
     // MARK: - Service
@@ -146,6 +148,7 @@ struct ShardFeatures: ~Copyable {
         hints.send(&core, &turn)
         evictions.send(&core, &turn)
         cacheAside.expire(turn.context)
+        grants.advance(now: turn.now.instant)
         if core.hasDisk { disk.expire(now: turn.now.instant) }
     }
 }

@@ -55,6 +55,7 @@ extension ShardPlane {
                 return .hit(use(item, false))
             }
             guard core.hasDisk else {
+                if features.grants.holdsValue(read.hash, local) { return .elsewhere }
                 if read.isAccess { didRead(read, isHit: false, &turn) }
                 return .miss
             }
@@ -64,6 +65,7 @@ extension ShardPlane {
             defer { if read.isAccess { didRead(read, isHit: true, &turn) } }
             return .hit(use(item, isPermitted))
         case .miss:
+            if features.grants.holdsValue(read.hash, local) { return .elsewhere }
             if read.isAccess { didRead(read, isHit: false, &turn) }
             return .miss
         case .elsewhere: return .elsewhere

@@ -17,6 +17,11 @@ extension ShardPlane {
         let (slice, now) = (core.slice(ofKey: hash), turn.now)
         if frame.isRead, let execution = read(frame, hash: hash, slice, origin, peer, &turn) { return execution }
         if let refusal = primary.admit(frame, hash: hash, slice, &core, &turn) { return refusal }
+        if features.grants.count > 0, core.configuration.rules.writesRevokeGrants,
+            let until = features.grants.revoke(hash, for: origin.worker, &core, &turn)
+        {
+            return .awaitsHolders(until: until)
+        }
         var operation = frame.operation(hash: hash, now: now)
         switch features.willWrite(&operation, of: frame, slice, &core, &turn) {
         case .proceed: break
@@ -52,6 +57,9 @@ extension ShardPlane {
         case .miss: return answerMiss(frame, hash: hash, origin, &turn)
         case .awaitsItem: return .awaitsItem
         case .elsewhere:
+            if features.grants.holdsValue(hash, slice.local), core.serves(slice.number), turn.mayServe {
+                return readAfterHolders(frame, hash: hash, origin, peer, &turn)
+            }
             guard core.hasDisk, core.serves(slice.number), turn.mayServe else { return nil }
             return features.disk.repairs.repair(hash, &core, &turn) ? postpone(hash, from: peer, now) : nil
         }
@@ -117,6 +125,9 @@ extension ShardPlane {
         if let filter = flush.filter, !core.store.flushRules.admits(filter, in: number) {
             core.counters.flushRuleRefusals += 1
             return .awaitsSweep
+        }
+        if core.configuration.rules.flushesRevokeGrants, features.grants.revoke(slice.local, &core.counters, &turn) {
+            return .elsewhere
         }
         let isRepeated = flush.exptime == 0 && primary.isFlushedEverywhere(slice, core)
         let execution = isRepeated ? .done : primary.flush(slice, flush, origin, &core, &turn)

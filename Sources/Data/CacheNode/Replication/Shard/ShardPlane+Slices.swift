@@ -15,7 +15,10 @@ extension ShardPlane {
         primary.noteLostReaders(slice, view, core.configuration.rules, now: turn.now.instant)
         var change = slice.beginChange()
         let isEmptied = change.state.apply(view, core.configuration.rules)
-        if isEmptied { empty(slice, now: turn.now.instant) }
+        if isEmptied {
+            empty(slice, now: turn.now.instant)
+            features.grants.didLose(slice.local, &core.counters, &turn)
+        }
         if !hasServed, isForeign(slice) { return change.endWithCurrentSummary() }
         if isEmptied {
             // The node may serve the slice again at once. Its service must end first, or new writes would go uncounted.
@@ -49,6 +52,7 @@ extension ShardPlane {
     /// Ends the service of a slice without a handoff. The outcome of its pending writes is unknown.
     private mutating func lose(_ slice: ShardSlice, _ turn: inout Turn) {
         primary.lose(slice, &core, &turn)
+        features.grants.didLose(slice.local, &core.counters, &turn)
         features.endService(slice)
     }
 
@@ -77,9 +81,11 @@ extension ShardPlane {
         core.counters.visitedSlices += 1
         primary.refreshReaders(change, &core, &turn)
         if let own = slice.view.own, slice.leads {
-            while let step = primary.nextStep(change, own, &waiting, &core, turn.context) {
+            let isHeld = awaitsHolders(toRelease: slice, &turn)
+            while let step = primary.nextStep(change, own, isHeld: isHeld, &waiting, &core, turn.context) {
                 carryOut(step, change, &turn)
             }
+            if isHeld { waiting = .time }
         } else {
             ReplicaSide.dropIfUnwanted(change, &core)
         }
@@ -110,6 +116,10 @@ extension ShardPlane {
             PrimarySide.handOff(change, to: nextPrimary, epoch: epoch, features.recentWrites, &core, &turn)
             features.endService(slice)
         case .propose(let proposal):
+            // The holders usually confirm before the log has the entry, so the release need not wait.
+            if proposal.kind == .transfer, core.configuration.rules.handoffsRevokeGrants {
+                features.grants.revoke(slice.local, &core.counters, &turn)
+            }
             turn.signals.append(
                 .proposes(proposal, slice: slice.number, logNumber: core.applied[slice.number].logNumber)
             )

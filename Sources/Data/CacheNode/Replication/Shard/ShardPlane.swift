@@ -37,11 +37,16 @@ package struct ShardPlane: ~Copyable {
     /// machine's wall clock, which may be ahead, so housekeeping would remove items that have not expired.
     private(set) var awaitsClusterTime: Bool
 
-    init(store: consuming Shard, configuration: ReplicationConfiguration) {
+    init(store: consuming Shard, configuration: ReplicationConfiguration, holders: HolderBook) {
         awaitsClusterTime = store.statistics.items > 0
         primary = PrimarySide(slices: store.slices.count, configuration)
         replica = ReplicaSide(configuration)
-        features = ShardFeatures(slices: store.slices, nodeMemoryBytes: store.configuration.memoryBytes, configuration)
+        features = ShardFeatures(
+            slices: store.slices,
+            nodeMemoryBytes: store.configuration.memoryBytes,
+            configuration,
+            holders: holders
+        )
         core = ShardCore(store: store, configuration: configuration)
     }
 

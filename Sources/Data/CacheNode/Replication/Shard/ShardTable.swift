@@ -2,8 +2,8 @@ package import CacheStore
 package import ClusterCore
 import SliceTable
 
-/// The interface to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses` and `KeptDeletes` are
-/// taken under them. A node on one thread has none.
+/// The interface to the shell's locks, one for each shard. Only the `PoolLock` and those of `OpenMisses`, `KeptDeletes` and
+/// `HolderBook` are taken under them. A node on one thread has none.
 package protocol ShardLocks: AnyObject, Sendable {
     func lock(_ shard: Int)
     func unlock(_ shard: Int)
@@ -20,6 +20,7 @@ package final class ShardTable: @unchecked Sendable {
     let reads: ReadPlace
     /// Nil without a disk tier.
     package let disk: DiskLog?
+    package let holders: HolderBook
     /// A slice's number shifted by this is its shard's.
     private let sliceShift: Int
     private let memory: UnsafeMutableRawPointer
@@ -56,6 +57,7 @@ package final class ShardTable: @unchecked Sendable {
         configuration: ReplicationConfiguration,
         locks: (any ShardLocks)?,
         poolLock: (any PoolLock)? = nil,
+        holderLock: (any HolderLock)? = nil,
         disk: DiskLog? = nil
     ) {
         precondition(count > 0 && count & (count - 1) == 0 && count <= Slice.count, "\(count) shards")
@@ -67,6 +69,7 @@ package final class ShardTable: @unchecked Sendable {
         self.locks = locks
         self.poolLock = poolLock
         self.disk = disk
+        holders = HolderBook(configuration, lock: holderLock)
         memory = .allocate(byteCount: count * Self.strideBytes, alignment: Self.lineBytes)
     }
 
@@ -88,7 +91,7 @@ package final class ShardTable: @unchecked Sendable {
         for index in 0..<count {
             let store = Shard(slices: (index * size)..<((index + 1) * size), number: index, of: pool, image: image)
             (memory + index * Self.strideBytes).bindMemory(to: ShardPlane.self, capacity: 1)
-                .initialize(to: ShardPlane(store: store, configuration: configuration))
+                .initialize(to: ShardPlane(store: store, configuration: configuration, holders: holders))
         }
         guard let (checkpoint, now) = kept else { return }
         let origin = checkpoint.origin

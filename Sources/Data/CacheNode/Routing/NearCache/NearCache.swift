@@ -4,8 +4,8 @@ import PeerProtocol
 
 // A gateway's near cache: large hot values cross the network once.
 //
-// Every read still goes to a node, with the validator of the value that the gateway has. The node answers as usual, and
-// only omits a value that has not changed. So an entry needs no invalidation, no expiry and no clock.
+// Unless `LocalReads` answers it, a read goes to a node, with the validator of the value that the gateway has. The node
+// answers as usual, and only omits a value that has not changed. So an entry needs no invalidation, no expiry and no clock.
 //
 // Of the reads of one key that are under way, only the first, the *leader*, may bring a large value. The others wait for
 // it, and then send requests of their own: the leader's may be older than they are.
@@ -46,12 +46,18 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Nil until a value is long enough to be kept.
     private var store: NearStore?
     private var leaders: [Leader]
+    /// Nil unless local reads are on.
+    var local: LocalReads?
 
     init(_ configuration: DataPlaneConfiguration) {
         (self.configuration, rules) = (configuration.near, configuration.rules)
         isOn = configuration.near.memoryBytes > 0
         waitMilliseconds = min(50, configuration.readMilliseconds / 4)
         leaders = Array(repeating: Leader(), count: isOn ? Self.leaderCount : 0)
+        guard isOn, let after = configuration.near.localAfterMilliseconds else { return }
+        let local = LocalReads(configuration.near, afterMilliseconds: after, rules: rules)
+        store = local.values
+        self.local = consume local
     }
 
     /// The memory that the entries take.
@@ -116,6 +122,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ counters: inout RoutingCounters,
         _ now: Now
     ) -> ReplyView? {
+        if isOn, request.pointee.isPlainRead { local?.observe(reply, of: request.pointee.key, now: now.instant) }
         guard isOn, request.pointee.near.isKnown || Self.reportsValidator(reply), covers(request) else {
             return ReplyView(response.head, value: response.value)
         }
@@ -160,7 +167,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             if !rules.repeatsReadsOfLostEntries { return ReplyView(reply: .miss()) }
         case .changed(let validator): store?.noteChange(of: key, to: validator, now: now)
         default:
-            if request.pointee.near.isKnown { store?.remove(key) }
+            if request.pointee.near.isKnown, local?.holds(key.bytes) != true { store?.remove(key) }
             return result
         }
         request.pointee.near.detourCount = min(request.pointee.near.detourCount + 1, Self.detoursMax)

@@ -7,6 +7,8 @@ package struct NearCacheConfiguration: Sendable {
     package var memoryBytes = 0
     /// Shorter values are not kept.
     package var valueBytesMin = 1024
+    /// A key is read locally once it has not changed for this long; from its first read if 0. Nil turns local reads off.
+    package var localAfterMilliseconds: UInt64?
     package var memory: any MemorySource = HeapMemory()
 
     package init() {}
@@ -34,7 +36,7 @@ final class NearStore {
     /// This count wraps around.
     private var fetchedUnits: UInt32 = 0
     private let windowUnits: UInt32
-    private let valueBytesMax: Int
+    let valueBytesMax: Int
     private(set) var statistics = StoreStatistics()
 
     init(_ configuration: NearCacheConfiguration) {
@@ -69,16 +71,21 @@ final class NearStore {
         fetchedUnits &+= UInt32(value.count / Self.unitBytes + 1)
         var fits = value.count <= valueBytesMax
         if isRepeated || isRecent, self.validator(of: key, now: now) != validator {
-            fits = shard.put(
-                ItemView(key: key.bytes, value: value, version: 1, unique: validator, hash: key.hash),
-                now: now
-            )
-            statistics = shard.statistics
+            fits = put(value, key, validator: validator, now: now)
         }
         self[key] = Fetch(
             hash: key.hash,
             position: fetchedUnits,
             isLarge: fits && value.count >= Validation.largeBytesMin
+        )
+    }
+
+    /// Stores a value in any case. Returns whether it fits.
+    func put(_ value: UnsafeRawBufferPointer, _ key: NearKey, validator: UInt64, now: Now) -> Bool {
+        defer { statistics = shard.statistics }
+        return shard.put(
+            ItemView(key: key.bytes, value: value, version: 1, unique: validator, hash: key.hash),
+            now: now
         )
     }
 
@@ -109,7 +116,12 @@ struct NearKey {
     let hash: UInt64
 
     @inline(__always)
-    init(_ bytes: UnsafeRawBufferPointer) { (self.bytes, hash) = (bytes, KeyHash.hash(bytes) & (.max &>> Slice.bits)) }
+    init(_ bytes: UnsafeRawBufferPointer) { self.init(bytes, hash: KeyHash.hash(bytes)) }
+
+    @inline(__always)
+    init(_ bytes: UnsafeRawBufferPointer, hash: UInt64) {
+        (self.bytes, self.hash) = (bytes, hash & (.max &>> Slice.bits))
+    }
 
     @inline(__always)
     func place(among count: Int) -> Int {

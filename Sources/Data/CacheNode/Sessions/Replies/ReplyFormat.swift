@@ -43,6 +43,13 @@ struct ReplyFormat {
     /// decides whether a quiet request gets a reply.
     var isPlaced: Bool { !quiet || style.language != .text }
 
+    /// Whether it is a meta get with `h`, `l` or `u`, which need the node's record of accesses.
+    var concernsAccesses: Bool {
+        var returns = style.returns
+        while let flag = returns.next() { if flag == .isFetched || flag == .idleSeconds { return true } }
+        return options.contains(.leavesNoTrace)
+    }
+
     var opaque: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: opaqueStart, count: Int(style.opaqueLength))
     }

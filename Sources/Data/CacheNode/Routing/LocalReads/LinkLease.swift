@@ -1,0 +1,102 @@
+import ClusterCore
+import PeerProtocol
+
+/// A gateway's lease for local reads on its link to one node.
+struct LinkLease {
+    /// A reading of both clocks. The wall clock runs on if a paused machine's monotonic clock does not.
+    private struct Reading {
+        var instant = Instant(nanoseconds: 0)
+        var wallMilliseconds: UInt64 = 0
+    }
+
+    /// A request without an answer is repeated after this long.
+    private static var repeatMilliseconds: UInt64 { 1000 }
+
+    /// Rises whenever all grants of the node end. A grant holds only in its own era.
+    private(set) var era: UInt32 = 0
+    /// Whether any grant was given in this era.
+    private(set) var hasGrants = false
+    /// See `LeaseFrame`.
+    private(set) var endMilliseconds: UInt64 = 0
+    private var unixMilliseconds: UInt64 = 0
+    private var start = Reading()
+    private var until = Instant(nanoseconds: 0)
+    /// The next request, with the reads that it reports. Its token is that of the previous one.
+    private var request = LeaseRequest()
+    /// When the unanswered request was sent.
+    private var asked: Reading?
+    private var renewAt = Instant(nanoseconds: 0)
+    /// Whether the node's last answer on this link was a lease. Otherwise it would refuse grants too.
+    private(set) var isAccepted = false
+
+    @inline(__always)
+    func isValid(_ context: Context, followsWallClock: Bool) -> Bool {
+        context.latestInstant < until
+            && (context.wallMilliseconds &- start.wallMilliseconds < LocalLease.milliseconds || !followsWallClock)
+    }
+
+    /// The node's cluster time.
+    @inline(__always)
+    func unixMilliseconds(_ context: Context) -> UInt64 {
+        unixMilliseconds &+ context.latestInstant.milliseconds(since: start.instant)
+    }
+
+    @inline(__always)
+    mutating func countRead(isHit: Bool) { if isHit { request.hits &+= 1 } else { request.misses &+= 1 } }
+
+    mutating func noteGrant() { hasGrants = true }
+
+    /// Whether the lease is half over, and no request is under way.
+    @inline(__always)
+    func isDue(_ now: Instant) -> Bool { renewAt <= now }
+
+    mutating func renew(at peer: PeerNumber, _ turn: inout Turn) {
+        asked = Reading(instant: turn.now.instant, wallMilliseconds: turn.context.wallMilliseconds)
+        renewAt = turn.now.instant.advanced(byMilliseconds: Self.repeatMilliseconds)
+        request.token += 1
+        send(token: request.token, to: peer, &turn)
+    }
+
+    private mutating func send(token: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
+        var sent = request
+        sent.token = token
+        turn.send(to: .peer(peer)) { sent.append(to: &$0) }
+        (request.hits, request.misses) = (0, 0)
+    }
+
+    /// Ends the lease and all grants, because revocations may have been lost with a link.
+    mutating func reset(_ rules: ReplicationRules) {
+        (until, renewAt, isAccepted) = (Instant(nanoseconds: 0), Instant(nanoseconds: 0), false)
+        (asked, request.link, request.confirmed) = (nil, 0, 0)
+        if rules.newLinksEndGrants { endGrants() }
+    }
+
+    private mutating func endGrants() { (era, hasGrants) = (era &+ 1, false) }
+
+    /// Takes the node's number for the link from any of its frames.
+    mutating func follow(link: UInt32, _ rules: ReplicationRules) {
+        if request.link != link, request.link != 0 { reset(rules) }
+        request.link = link
+    }
+
+    /// Takes a frame whose revoked keys the caller has dropped, and confirms it.
+    mutating func receive(_ frame: LeaseFrame, from peer: PeerNumber, _ rules: ReplicationRules, _ turn: inout Turn) {
+        follow(link: frame.link, rules)
+        if frame.revokesAll { endGrants() }
+        if frame.revokesAll || !frame.revoked.isEmpty {
+            request.confirmed = frame.serial
+            send(token: 0, to: peer, &turn)
+        }
+        guard frame.token == request.token, let asked = asked.take() else { return }
+        let now = Reading(instant: turn.now.instant, wallMilliseconds: turn.context.wallMilliseconds)
+        isAccepted = frame.endMilliseconds != 0
+        guard isAccepted else {
+            renewAt = now.instant.advanced(byMilliseconds: UInt64(frame.pauseMilliseconds))
+            return
+        }
+        start = rules.leasesCountFromRequest ? asked : now
+        until = start.instant.advanced(byMilliseconds: LocalLease.milliseconds)
+        renewAt = start.instant.advanced(byMilliseconds: LocalLease.milliseconds / 2)
+        (endMilliseconds, unixMilliseconds) = (frame.endMilliseconds, frame.unixMilliseconds)
+    }
+}

@@ -1,0 +1,61 @@
+import ClusterCore
+
+extension ReplicationControl {
+    private init(
+        _ name: String,
+        _ rule: WritableKeyPath<ReplicationRules, Bool>,
+        breaks invariant: Invariant,
+        in race: LocalRace,
+        options: String = ""
+    ) {
+        let schedule = "nodes=3 clients=0 gateways=2 localReads=true \(options); localRace \(race)"
+        self.init(name, NodeRules(.without(rule)), breaks: invariant, in: schedule)
+    }
+
+    static let localReads: [ReplicationControl] = [
+        .init("writesRevokeGrants", \.writesRevokeGrants, breaks: .nothingStale, in: .write),
+        .init("writesAwaitHolders", \.writesAwaitHolders, breaks: .nothingStale, in: .cutOff),
+        .init("confirmationsEndWaits", \.confirmationsEndWaits, breaks: .promptWrites, in: .write),
+        .init("localReadsNeedLease", \.localReadsNeedLease, breaks: .nothingStale, in: .cutOff),
+        .init("leasesCountFromRequest", \.leasesCountFromRequest, breaks: .nothingStale, in: .lateLease),
+        .init("leasesAllowClockRates", \.leasesAllowClockRates, breaks: .nothingStale, in: .slewed),
+        .init("leasesFollowWallClock", \.leasesFollowWallClock, breaks: .nothingStale, in: .frozen),
+        .init("leasesCarryRevocations", \.leasesCarryRevocations, breaks: .nothingStale, in: .idle),
+        .init("leasesNeedServingLease", \.leasesNeedServingLease, breaks: .nothingStale, in: .isolated),
+        .init("newLinksEndGrants", \.newLinksEndGrants, breaks: .nothingStale, in: .newLink),
+        .init("grantsExpire", \.grantsExpire, breaks: .nothingStale, in: .oldGrant),
+        .init("grantsEndWithItems", \.grantsEndWithItems, breaks: .nothingStale, in: .expiry),
+        .init("grantsNeedReplicas", \.grantsNeedReplicas, breaks: .rightReplies, in: .unreplicated),
+        .init("grantsSpareStaleItems", \.grantsSpareStaleItems, breaks: .rightReplies, in: .staleItem),
+        .init(
+            "grantsSpareCacheAsideMisses",
+            \.grantsSpareCacheAsideMisses,
+            breaks: .rightReplies,
+            in: .asideMiss,
+            options: "aside=dedicated asideThreads=0"
+        ),
+        .init("grantsSpareDelayedFlushes", \.grantsSpareDelayedFlushes, breaks: .nothingStale, in: .delayedFlush),
+        .init("grantsNeedStableKeys", \.grantsNeedStableKeys, breaks: .noNeedlessWait, in: .session),
+        .init("missesRevokeGrants", \.missesRevokeGrants, breaks: .nothingStale, in: .evicted),
+        .init("flushesRevokeGrants", \.flushesRevokeGrants, breaks: .nothingStale, in: .flush),
+        .init("handoffsRevokeGrants", \.handoffsRevokeGrants, breaks: .nothingStale, in: .drain),
+        .init("lossesRevokeGrants", \.lossesRevokeGrants, breaks: .nothingStale, in: .fenced),
+        .init("generationsOutlastLeases", \.generationsOutlastLeases, breaks: .nothingStale, in: .reboot),
+        .init(
+            "restartsOutlastLeases",
+            \.generationsOutlastLeases,
+            breaks: .nothingStale,
+            in: .restart,
+            options: "replicas=0"
+        ),
+        .init(
+            "localReadsAwaitKeptDeletes",
+            \.localReadsAwaitKeptDeletes,
+            breaks: .nothingStale,
+            in: .keptDelete,
+            options: "writeTimeout=20"
+        ),
+        .init("suspendsSlowHolders", \.suspendsSlowHolders, breaks: .noNeedlessWait, in: .slowHolder),
+        .init("limitsLongWaits", \.limitsLongWaits, breaks: .noNeedlessWait, in: .longWaits),
+    ]
+}

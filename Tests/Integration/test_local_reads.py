@@ -1,0 +1,126 @@
+"""Local reads at real gateways."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+
+import pylibmc
+
+import support
+from documents import TOP
+from harness import ports
+from harness.gateways import Gateway
+from harness.nodes import Cluster
+from test_gateway import Gateways, soon
+
+LOCAL = "henge_local_reads_total"
+AT_ONCE = ("--local-reads", "--local-reads-after", 0, "--workers", 1)
+
+
+def total(cluster: Cluster, name: str) -> float:
+    return sum(cluster.metrics(node)[name] for node in cluster.clients())
+
+
+class LocalReadsTest(Gateways):
+    def hold(self, gateway: Gateway, key: str, value: str | None) -> None:
+        """Reads the key until the gateway answers by itself."""
+        talk, before = self.talk(gateway.client), gateway.metrics()[LOCAL]
+
+        def is_local() -> bool:
+            self.assertEqual({talk.get(key) for _ in range(10)}, {value})
+            return gateway.metrics()[LOCAL] >= before + 10
+
+        soon(f"local reads of {key}", is_local)
+
+    def test_a_held_key_shows_every_change_at_once_in_all_protocols(self) -> None:
+        cluster = self.cluster()
+        gateway = self.gateway(cluster, *AT_ONCE)
+        text, direct = self.talk(gateway.client), self.talk(cluster.nodes[0].client)
+        binary = pylibmc.Client([ports.text_of(gateway.client)], binary=True)
+        self.addCleanup(binary.disconnect_all)
+        changes = {"append {} 0 0 1\r\n0": "10", "incr {} 1": "2", "md {} x": "", "delete {}": None}
+        for number, (change, value) in enumerate({**changes, "touch {} -1": None, "flush_all": None}.items()):
+            key = f"k{number}"
+            self.assertEqual(direct.ask(f"set {key} 0 900 1\r\n1"), "STORED")
+            self.hold(gateway, key, "1")
+            self.assertEqual(binary.get(key), b"1")
+            self.assertEqual(text.ask(f"mg {key} s c f k"), direct.ask(f"mg {key} s c f k"))
+            self.assertRegex(text.ask(f"mg {key} t"), r"^HD t(900|8\d\d)$")
+            text.get(key)
+            direct.ask(change.format(key))
+            self.assertEqual(text.get(key), value, change)
+        self.hold(gateway, "absent", None)
+        self.assertEqual(text.ask("set absent 0 0 1 noreply\r\nx\r\nmg absent s"), "HD s1")
+        self.assertEqual(direct.set("user:1", "old"), "STORED")
+        self.hold(gateway, "user:1", "old")
+        cluster.run("flush", "--prefix", "user:", "--yes", via="n1").check_returncode()
+        self.assertIsNone(text.get("user:1"))
+
+    def test_top_counts_local_reads_and_shows_their_share(self) -> None:
+        cluster = self.cluster(1)
+        gateway = self.gateway(cluster, "--local-reads")
+        talk = self.talk(gateway.client)
+        talk.set("popular", "v")
+
+        def is_shown() -> bool:
+            self.assertEqual({talk.get("popular") for _ in range(2000)}, {"v"})
+            screen = cluster.run("top", via="n1").stdout
+            return "local reads" in screen and "popular" in screen
+
+        soon("top shows local reads", is_shown)
+        hits = cluster.metrics("n1")['henge_gateway_requests_total{operation="read",status="hit"}']
+        self.assertGreaterEqual(hits, total(cluster, "henge_gateway_local_reads_total"))
+
+    def test_a_paused_gateway_delays_a_write_briefly_and_serves_nothing_old(self) -> None:
+        cluster = self.cluster()
+        gateway = self.gateway(cluster, *AT_ONCE)
+        talk, direct = self.talk(gateway.client), self.talk(cluster.nodes[0].client)
+        waits = []
+        for key in ("a", "b", "c"):
+            direct.set(key, "old")
+            self.hold(gateway, key, "old")
+            self.assertEqual({talk.get(key) for _ in range(20)}, {"old"})
+            os.kill(gateway.pid, signal.SIGSTOP)
+            began = time.monotonic()
+            self.assertEqual(direct.set(key, "new"), "STORED")
+            waits.append(time.monotonic() - began)
+            os.kill(gateway.pid, signal.SIGCONT)
+            self.assertEqual(talk.get(key), "new")
+        support.reports.append("writes beside a paused gateway: " + ", ".join(f"{1e3 * wait:.0f} ms" for wait in waits))
+        self.assertLess(min(waits), 0.1)
+        self.assertGreater(total(cluster, "henge_local_waits_total"), 0)
+
+    def test_local_reads_return_after_restarts_and_a_node_can_refuse_them(self) -> None:
+        cluster = self.cluster(1)
+        gateway = self.gateway(cluster, *AT_ONCE)
+        talk = self.talk(gateway.client)
+        talk.set("k", "old")
+        self.hold(gateway, "k", "old")
+        cluster.run("restart", via="n1").check_returncode()
+        self.assertEqual(self.talk(cluster.nodes[0].client).set("k", "new"), "STORED")
+        self.hold(gateway, "k", "new")
+        cluster.stop("n1")
+        cluster.nodes[0].arguments += ("--max-local-keys", "0")
+        cluster.start("n1")
+        cluster.wait_ready()
+        soon("a write", lambda: talk.set("k", "last") == "STORED")
+        before = gateway.metrics()[LOCAL]
+        for _ in range(50):
+            self.assertEqual(talk.get("k"), "last")
+            time.sleep(0.01)
+        self.assertEqual((gateway.metrics()[LOCAL], total(cluster, "henge_local_grants_total")), (before, 0))
+
+    # On busy cores a replica answers for a late primary, and reports its own reads for `mg` with `h`.
+    @support.long
+    @support.quiet
+    def test_a_gateway_that_holds_every_key_gives_the_replies_of_memcached(self) -> None:
+        command = ["setpriv", "--pdeathsig", "INT", sys.executable, TOP / "Tests/Conformance/run.py"]
+        command += ["--henge", support.henge, "--seed", str(support.seed)]
+        command += ["--through", "gateway", "--local-reads", "--generated", "1000"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=1800)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        support.reports.extend(line.strip() for line in done.stdout.splitlines()[-2:])
