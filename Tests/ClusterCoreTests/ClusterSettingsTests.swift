@@ -83,6 +83,17 @@ import Testing
         #expect(on.limited(to: .third).cacheAside.requiredVersion <= .third)
     }
 
+    @Test(arguments: [[], ["a", "b"]])
+    func `other prefixes without a wait than the default need version 5`(prefixes: [String]) {
+        let on = sample.with(CacheAsideSettings(prefixes: ["a"], noWaitPrefixes: prefixes))
+        let bytes = encoded(on, as: .tagged)
+        #expect(decoded(bytes, as: .tagged) == on && on.limited(to: .fifth) == on)
+        for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: .tagged) == nil) }
+        for version in [ClusterVersion.third, .fourth] {
+            #expect(on.limited(to: version).cacheAside == CacheAsideSettings(prefixes: ["a"]))
+        }
+    }
+
     @Test func `a version without exceptions protects no key that is excepted`() {
         let settings = CacheAsideSettings(prefixes: ["*", "a:", "b:", "c:1"], exceptions: ["a:lock", "c:"])
         #expect(settings.limited(to: .third) == CacheAsideSettings(prefixes: ["b:"]))

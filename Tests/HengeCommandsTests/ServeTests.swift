@@ -37,6 +37,7 @@ import Testing
     private static let followedByGateways = [
         "--cache-aside": "a:", "--cache-aside-wait": "1s", "--cache-aside-window": "1s",
         "--cache-aside-observe": "a:", "--cache-aside-except": "a:", "--cache-aside-hold-off": "1s",
+        "--cache-aside-no-wait": "a:",
         "--replicas": "2", "--partition": "safe", "--fence-delay": "1s", "--cas-bits": "32",
         "--sessions": "login:", "--reserve": "sessions=10%", "--after-outage": "keep",
     ]
@@ -80,7 +81,7 @@ import Testing
         "cache-aside.max-open-misses": "2000", "sessions.prefixes": "login:", "cluster.after-outage": "keep",
         "disk.path": "/ssd --disk-size 1G", "disk.size": "1G --disk-path /ssd", "disk.min-item": "1K",
         "disk.read-timeout": "100ms", "disk.write-budget": "1T", "cluster.quarantine": "false",
-        "store.reserve": "sessions=10%",
+        "store.reserve": "sessions=10%", "cache-aside.no-wait": "page:",
         "cache-aside.observe": "*", "cache-aside.except": "lock:", "cache-aside.hold-off": "2s",
         "cluster.gateway-key-file": "/etc/web.key", "store.near-memory": "8M", "store.near-min-item": "100",
         "client.local-reads": "", "client.local-reads-after": "2s", "cluster.max-local-keys": "0",

@@ -17,7 +17,15 @@ from harness.nodes import Cluster
 from protocol_clients import PROTOCOLS
 from test_cache_aside import PREFIX, CacheAsideTest, new_key, soon, start, total
 
-FLAGS = {"session:": "sessions", "lock:": "locks", "count:": "counters", "busy:": "busy"}
+FLAGS = {
+    "session:": ["sessions"],
+    "revoked:": ["sessions"],
+    "*": ["sessions"],
+    "lock:": ["locks"],
+    "count:": ["counters"],
+    "busy:": ["busy"],
+    "teasers:": ["sessions", "refreshes"],
+}
 # More than the 20 requests that a flag needs.
 REPEATS = 25
 
@@ -58,7 +66,7 @@ class ObserveTest(CacheAsideTest):
         soon(f"{row} in henge top", is_shown)
 
     def test_sessions_locks_counters_and_busy_keys_are_flagged_until_a_reload_ends_it(self) -> None:
-        cluster = self.observing(1, [PREFIX, *FLAGS])
+        cluster = self.observing(1, [PREFIX, "twice:", *FLAGS])
         client, updater = self.clients(cluster) + self.clients(cluster)
         for _ in range(REPEATS):
             self.assertIsNone(client.get(key := new_key()))
@@ -70,11 +78,25 @@ class ObserveTest(CacheAsideTest):
             client.send("incr count:1 1")
             client.reply("NOT_FOUND")
             self.race(client, updater, new_key("busy:"))
+            # A list of revoked tokens, and double-checked locking.
+            for key, misses in ((new_key("revoked:"), 3), (new_key("twice:"), 2)):
+                self.assertEqual([client.get(key) for _ in range(misses)], [None] * misses)
+                client.store(key, b"1")
+            # A tenth of the other writes are sessions.
+            client.store("login", b"cart")
+            for key in (new_key("other:") for _ in range(9)):
+                self.assertIsNone(client.get(key))
+                client.store(key, b"row")
+            # Rails' race_condition_ttl.
+            for seconds in (20, 305):
+                client.send(f"set teasers:1 0 {seconds} 1", b"x")
+                client.reply("STORED")
         flags = {prefix: each["flags"] for prefix, each in observations(cluster).items()}
-        self.assertEqual(flags, {PREFIX: []} | {prefix: [flag] for prefix, flag in FLAGS.items()})
+        self.assertEqual(flags, {PREFIX: [], "twice:": []} | FLAGS)
         name = "henge_cache_aside_observed_flag"
         raised = [sample for sample, value in cluster.metrics("n1").items() if sample.startswith(name) and value]
-        self.assertCountEqual(raised, [f'{name}{{prefix="{prefix}",flag="{flag}"}}' for prefix, flag in FLAGS.items()])
+        expected = [f'{name}{{prefix="{prefix}",flag="{flag}"}}' for prefix in FLAGS for flag in FLAGS[prefix]]
+        self.assertCountEqual(raised, expected)
 
         cache_aside.configure(cluster, observe=["absent:"], window="1s")
         cache_aside.wait_observed(cluster, "absent:")

@@ -64,7 +64,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.disable-flush-all", "true", "true"), ("admin.hide-keys", "true", "true"),
     ("admin.prefix-separator", "/", "\"/\""), ("client.disable-watch", "true", "true"),
     ("admin.tls-certificate", "a.pem", "\"a.pem\""), ("admin.tls-key", "b.pem", "\"b.pem\""),
-    ("store.reserve", "sessions=10%", "[\"sessions=10%\"]"),
+    ("store.reserve", "sessions=10%", "[\"sessions=10%\"]"), ("cache-aside.no-wait", "page:", "[\"page:\"]"),
     ("sessions.prefixes", "login:", "[\"login:\"]"), ("cluster.after-outage", "keep", "\"keep\""),
     ("cache-aside.prefixes", "user:,page:", "[\"user:\", \"page:\"]"), ("cache-aside.wait", "0", "0"),
     ("cache-aside.window", "1m", "\"1m\""), ("cache-aside.max-open-misses", "2000", "2000"),

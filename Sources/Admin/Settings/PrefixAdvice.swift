@@ -5,7 +5,10 @@ package enum PrefixAdvice {
     private static let switches = ["true", "false", "yes", "no", "on", "off", "1", "0", "all", "none"]
 
     package static func warnings(for settings: CacheAsideSettings) -> [String] {
-        let lists = [("prefixes", settings.prefixes), ("except", settings.exceptions), ("observe", settings.observed)]
+        let lists = [
+            ("prefixes", settings.prefixes), ("except", settings.exceptions), ("observe", settings.observed),
+            ("no-wait", settings.noWaitPrefixes),
+        ]
         var warnings = lists.flatMap { name, prefixes in
             prefixes.compactMap { prefix in
                 remedy(for: prefix).map {

@@ -635,6 +635,20 @@ package enum SettingsTable {
                 """
         ),
         Setting(
+            "cache-aside.no-wait",
+            "--cache-aside-no-wait",
+            .prefixes(\.cacheAside.noWaitPrefixes),
+            group: .cacheAside,
+            roles: [.node, .witness],
+            scope: .adopted,
+            reload: .value,
+            help: """
+                prefixes of the protected keys whose reads never wait, at most 64, which match at a key's start or \
+                after a colon; a value replaces the default, which has the fragments of Django and Rails, and needs \
+                cluster version 5
+                """
+        ),
+        Setting(
             "cache-aside.window",
             "--cache-aside-window",
             .milliseconds(\.cacheAside.windowMilliseconds, in: CacheAsideSettings.windowMillisecondsRange),

@@ -122,6 +122,7 @@ package final class Administration: NodeAdministration {
             status.cacheAside?.holdOffMilliseconds = settings.holdOffMilliseconds
             status.cacheAside?.exceptions = settings.exceptions
             status.cacheAside?.observed = settings.observed
+            status.cacheAside?.noWaitPrefixes = settings.noWaitPrefixes
         }
         // A node that has never had a log does not know the cluster's version.
         if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version > .first {

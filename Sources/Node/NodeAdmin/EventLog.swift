@@ -134,6 +134,7 @@ package final class EventLog: Sendable {
                     "cache-aside": settings.cacheAside.isProtecting
                         ? "\(settings.cacheAside.prefixes.joined(separator: ","))" : "off",
                     "cache-aside.wait": "\(settings.cacheAside.waitMilliseconds)ms",
+                    "cache-aside.no-wait": .string(settings.cacheAside.noWaitPrefixes.joined(separator: ",")),
                     "cache-aside.window": "\(settings.cacheAside.windowMilliseconds)ms",
                     "cache-aside.hold-off": "\(settings.cacheAside.holdOffMilliseconds)ms",
                     "cache-aside.except": .string(settings.cacheAside.exceptions.joined(separator: ",")),

@@ -385,6 +385,23 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
+    func `the readers of a fragment do not wait, and its refills stay protected`(route: CacheAsideRoute) {
+        func waits(_ key: String, _ rig: CacheAsideRig) -> Bool {
+            rig.ask(rig.client(), "get \(key)\r\n")
+            return rig.ask(rig.client(address: 2), "get \(key)\r\n").isEmpty
+        }
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["*"]))
+        for key in ["views/a", "shop:views/a", ":1:template.cache.a"] { #expect(!waits(key, rig), "\(key)") }
+        #expect(waits("reviews/a", rig))
+        let reader = rig.client(address: 3)
+        rig.ask(reader, "get views/b\r\ndelete views/b\r\n")
+        rig.set(reader, "old", key: "views/b")
+        #expect(rig.value("views/b") == nil)
+        let own = CacheAsideRig(route, CacheAsideSettings(prefixes: ["*"], noWaitPrefixes: ["u:"]), version: .fifth)
+        #expect(waits("views/a", own) && !waits("u:1", own))
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
     func `readers wait for a refill, and get its value`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route)
         let (first, others) = stampede(rig)

@@ -75,6 +75,22 @@ extension CacheAsideRig {
         #expect(try rig.observed().refillTimes.nanoseconds == 40_000_000)
     }
 
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `only a connection's two sets with different lifetimes are an early refresh`(route: CacheAsideRoute) throws {
+        let rig = makeRig(route, Self.all)
+        let (first, second) = (rig.client(), rig.client())
+        func set(_ client: TestClient, _ key: String, _ seconds: Int) {
+            rig.ask(client, "set \(key) 0 \(seconds) 1\r\nx\r\n")
+        }
+        for key in ["session", "shared", "slow", "teasers"] { set(first, key, 20) }
+        set(first, "session", 20)
+        set(second, "shared", 300)
+        set(first, "teasers", 300)
+        rig.pass(Self.all.windowMilliseconds)
+        set(first, "slow", 300)
+        #expect(try rig.observed().earlyRefreshes == 1)
+    }
+
     @Test func `protected keys and exceptions are not observed`() throws {
         let rig = makeRig(.primary, CacheAsideSettings(prefixes: ["u:"], exceptions: ["s:"], observed: ["*"]))
         for key in ["u:1", "s:1", "other"] { _ = run("a? b- a=", on: rig, key: key) }

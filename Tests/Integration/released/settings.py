@@ -25,7 +25,7 @@ VALUES = dict(
     cluster.insecure=true cluster.listen=127.0.0.5 cluster.advertise=127.0.0.8 cluster.seeds=127.0.0.2,127.0.0.3:5
     cluster.replicas=2 cluster.partition=safe cluster.fence-delay=1500ms cluster.quarantine=false cluster.cas-bits=32
     cluster.reads=nearest cluster.fill-delay=2m cluster.rebalance-rate=50M cluster.finalize-delay=48h
-    cluster.after-outage=keep sessions.prefixes=login: store.reserve=sessions=10%
+    cluster.after-outage=keep sessions.prefixes=login: store.reserve=sessions=10% cache-aside.no-wait=page:
     cache-aside.prefixes=user:,page: cache-aside.observe=* cache-aside.except=lock: cache-aside.hold-off=3s
     cache-aside.wait=0 cache-aside.window=1m cache-aside.max-open-misses=2000 disk.path=/ssd disk.size=2G
     disk.min-item=1024 disk.read-timeout=100ms disk.write-budget=1T store.memory=0.125G store.buffer-memory=32M

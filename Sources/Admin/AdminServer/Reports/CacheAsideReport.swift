@@ -7,6 +7,7 @@ package struct CacheAsideStatus: Codable, Hashable, Sendable {
     @Reported package var holdOffMilliseconds: UInt64 = 0
     @Reported package var exceptions: [String] = []
     @Reported package var observed: [String] = []
+    @Reported package var noWaitPrefixes: [String] = []
 
     package init(prefixes: [String], waitMilliseconds: UInt64, windowMilliseconds: UInt64) {
         self.prefixes = prefixes

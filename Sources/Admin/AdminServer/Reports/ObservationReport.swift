@@ -2,11 +2,13 @@
 package struct ObservationReport: Codable, Hashable, Sendable {
     /// A reason not to protect a prefix.
     package enum Flag: String, CaseIterable, Sendable {
-        case sessions, locks, counters, busy
+        case sessions, locks, counters, busy, refreshes
     }
 
     /// Fewer requests of a kind raise no flag.
     private static let evidenceMin: UInt64 = 20
+    /// Early refreshes are rare even for a hot key, and little else looks like them.
+    private static let refreshesMin: UInt64 = 3
 
     package var prefix: String
     @Reported package var misses: UInt64 = 0
@@ -21,6 +23,8 @@ package struct ObservationReport: Codable, Hashable, Sendable {
     @Reported package var busyRefills: UInt64 = 0
     /// Refills whose key another client had refilled since the miss.
     @Reported package var duplicateQueries: UInt64 = 0
+    /// Values that a connection has extended and then replaced, without a miss.
+    @Reported package var earlyRefreshes: UInt64 = 0
     /// The writes that are no refills, by kind.
     @Reported package var updates: UInt64 = 0
     @Reported package var adds: UInt64 = 0
@@ -49,6 +53,7 @@ package struct ObservationReport: Codable, Hashable, Sendable {
             staleSets &+= part.staleSets
             busyRefills &+= part.busyRefills
             duplicateQueries &+= part.duplicateQueries
+            earlyRefreshes &+= part.earlyRefreshes
             updates &+= part.updates
             adds &+= part.adds
             increments &+= part.increments
@@ -82,10 +87,14 @@ package struct ObservationReport: Codable, Hashable, Sendable {
             count >= max(Self.evidenceMin, refills / divisor)
         }
         switch flag {
-        case .sessions: return isCommon(updates, oneIn: 2)
+        case .sessions:
+            // In a list of revoked tokens, a miss is an answer. Double-checked locking has two misses for each refill.
+            let isList = misses >= Self.evidenceMin &+ refills && misses / 5 > refills / 2
+            return isList || isCommon(updates, oneIn: 20)
         case .locks: return isCommon(adds, oneIn: 100)
         case .counters: return isCommon(increments, oneIn: 100)
         case .busy: return isCommon(busyRefills, oneIn: 100) || isCommon(staleSets, oneIn: 2)
+        case .refreshes: return earlyRefreshes >= max(Self.refreshesMin, refills / 100)
         }
     }
 }

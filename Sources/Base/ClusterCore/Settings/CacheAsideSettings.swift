@@ -8,6 +8,9 @@ package struct CacheAsideSettings: Hashable, Sendable {
     /// These limits apply to each list. They bound the size of node reports and the number of time series.
     package static let prefixesMax = 64
     package static let prefixBytesMax = 250
+    /// The rendered fragments of Django and Rails. The encoding leaves this list out, so another default needs a new
+    /// cluster version.
+    package static let standardNoWaitPrefixes = ["template.cache.", "views/"]
 
     /// The prefixes of the protected keys, as clients send them, in any tenant.
     package var prefixes: [String]
@@ -21,6 +24,8 @@ package struct CacheAsideSettings: Hashable, Sendable {
     package var exceptions: [String]
     /// The prefixes of keys whose refills are only counted.
     package var observed: [String]
+    /// Reads of protected keys with these prefixes never wait. They match at a key's start or after a colon.
+    package var noWaitPrefixes: [String]
 
     package init(
         prefixes: [String] = [],
@@ -28,7 +33,8 @@ package struct CacheAsideSettings: Hashable, Sendable {
         windowMilliseconds: UInt64 = 10_000,
         holdOffMilliseconds: UInt64 = 0,
         exceptions: [String] = [],
-        observed: [String] = []
+        observed: [String] = [],
+        noWaitPrefixes: [String] = CacheAsideSettings.standardNoWaitPrefixes
     ) {
         self.prefixes = prefixes
         self.waitMilliseconds = waitMilliseconds
@@ -36,6 +42,7 @@ package struct CacheAsideSettings: Hashable, Sendable {
         self.holdOffMilliseconds = holdOffMilliseconds
         self.exceptions = exceptions
         self.observed = observed
+        self.noWaitPrefixes = noWaitPrefixes
     }
 
     /// Whether any keys are protected or observed.
@@ -50,12 +57,14 @@ package struct CacheAsideSettings: Hashable, Sendable {
         settings.prefixes = Self.sorted(prefixes)
         settings.exceptions = Self.sorted(exceptions)
         settings.observed = Self.sorted(observed)
+        settings.noWaitPrefixes = Self.sorted(noWaitPrefixes)
         return settings
     }
 
     /// The oldest cluster version that can follow all of these settings.
     package var requiredVersion: ClusterVersion {
         guard isOn else { return .first }
+        guard noWaitPrefixes == Self.standardNoWaitPrefixes else { return .fifth }
         return holdOffMilliseconds == 0 && exceptions.isEmpty && observed.isEmpty ? .third : .fourth
     }
 
@@ -65,6 +74,11 @@ package struct CacheAsideSettings: Hashable, Sendable {
     package func limited(to version: ClusterVersion) -> CacheAsideSettings {
         guard version < requiredVersion else { return self }
         guard version >= .third else { return CacheAsideSettings() }
+        if version == .fourth {
+            var settings = self
+            settings.noWaitPrefixes = Self.standardNoWaitPrefixes
+            return settings
+        }
         let whole = prefixes.filter { prefix in
             !exceptions.contains {
                 prefix == Self.allKeys || $0.utf8.starts(with: prefix.utf8) || prefix.utf8.starts(with: $0.utf8)
@@ -91,6 +105,7 @@ package struct CacheAsideSettings: Hashable, Sendable {
         if holdOffMilliseconds > 0 { words.append("cache-aside.hold-off=\(holdOffMilliseconds)ms") }
         if !exceptions.isEmpty { words.append("cache-aside.except=\(exceptions.joined(separator: ","))") }
         if !observed.isEmpty { words.append("cache-aside.observe=\(observed.joined(separator: ","))") }
+        if hasOwnNoWaitPrefixes { words.append("cache-aside.no-wait=\(noWaitPrefixes.joined(separator: ","))") }
         return words.joined(separator: " ")
     }
 }
@@ -98,11 +113,13 @@ package struct CacheAsideSettings: Hashable, Sendable {
 // The encoding in the cluster log, node reports and topology updates. docs/internals/formats.md has the layout.
 
 extension CacheAsideSettings {
-    /// Set in the count of `prefixes` if the fields of cluster version 4 follow them.
+    /// Set in the count of `prefixes` if the fields of cluster version 4 follow them, and in the count of `observed` if
+    /// `noWaitPrefixes` follow those.
     private static let extendedBit: UInt8 = 0x80
 
     private var isExtended: Bool { requiredVersion >= .fourth }
-    private var lists: [[String]] { [prefixes, exceptions, observed] }
+    private var hasOwnNoWaitPrefixes: Bool { requiredVersion >= .fifth }
+    private var lists: [[String]] { [prefixes, exceptions, observed] + (hasOwnNoWaitPrefixes ? [noWaitPrefixes] : []) }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         self.init()
@@ -114,7 +131,13 @@ extension CacheAsideSettings {
         if hasExtension {
             holdOffMilliseconds = UInt64(try reader.integer(UInt32.self))
             for _ in 0..<(try reader.integer(UInt8.self)) { exceptions.append(try reader.shortText()) }
-            for _ in 0..<(try reader.integer(UInt8.self)) { observed.append(try reader.shortText()) }
+            let observedCount = try reader.integer(UInt8.self)
+            for _ in 0..<(observedCount & ~Self.extendedBit) { observed.append(try reader.shortText()) }
+            if observedCount & Self.extendedBit != 0 {
+                noWaitPrefixes = []
+                for _ in 0..<(try reader.integer(UInt8.self)) { noWaitPrefixes.append(try reader.shortText()) }
+                guard hasOwnNoWaitPrefixes else { throw MalformedBytes() }
+            }
         }
         guard isOn, isWithinLimits, hasExtension == isExtended, lists.allSatisfy({ Set($0).count == $0.count }) else {
             throw MalformedBytes()
@@ -129,15 +152,18 @@ extension CacheAsideSettings {
         for prefix in prefixes { buffer.appendShortText(prefix) }
         guard isExtended else { return }
         buffer.appendInteger(UInt32(holdOffMilliseconds))
-        for list in [exceptions, observed] {
-            buffer.append(UInt8(list.count))
+        func append(_ list: [String], isFollowed: Bool = false) {
+            buffer.append(UInt8(list.count) | (isFollowed ? Self.extendedBit : 0))
             for prefix in list { buffer.appendShortText(prefix) }
         }
+        append(exceptions)
+        append(observed, isFollowed: hasOwnNoWaitPrefixes)
+        if hasOwnNoWaitPrefixes { append(noWaitPrefixes) }
     }
 
     var encodedBytes: Int {
         let fixed: Int = 2 + 4 + 1
-        let extended: Int = isExtended ? 4 + 1 + 1 : 0
+        let extended: Int = (isExtended ? 4 + 1 + 1 : 0) + (hasOwnNoWaitPrefixes ? 1 : 0)
         return lists.joined().reduce(fixed + extended) { $0 + 1 + $1.utf8.count }
     }
 

@@ -22,7 +22,8 @@ extension ControlPlane {
 
     /// Whether this node has cache-aside settings that need a newer cluster version.
     var isCacheAsideAwaitingUpgrade: Bool {
-        clusterVersion < configuration.changeable.cacheAside.requiredVersion && leaseUntil.nanoseconds > 0
+        clusterVersion < configuration.changeable.cacheAside.limited(to: .fourth).requiredVersion
+            && leaseUntil.nanoseconds > 0
     }
 
     var compression: CompressionMode {

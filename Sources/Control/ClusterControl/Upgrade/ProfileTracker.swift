@@ -51,7 +51,7 @@ struct ProfileTracker: Sendable {
     /// Warnings about the settings of this node that need a newer cluster version.
     func upgradeWarnings(for configured: ClusterSettings) -> [String] {
         var warnings: [String] = []
-        if case let needed = configured.cacheAside.requiredVersion, version < needed {
+        if case let needed = configured.cacheAside.limited(to: .fourth).requiredVersion, version < needed {
             let subject =
                 needed < .fourth || version < .third
                 ? "cache-aside is configured but off, because it needs"
@@ -63,6 +63,9 @@ struct ProfileTracker: Sendable {
             warnings.append(
                 "sessions.prefixes and cluster.after-outage have no effect yet, because they need cluster version 5"
             )
+        }
+        if version < .fifth, configured.cacheAside.requiredVersion >= .fifth {
+            warnings.append("cache-aside.no-wait keeps its default, because a change needs cluster version 5")
         }
         if version < .fifth, !configured.reservations.isEmpty {
             warnings.append("store.reserve has no effect yet, because it needs cluster version 5")

@@ -14,6 +14,8 @@ package struct ObservedCounts: Counts {
     package var busyRefills: UInt64 = 0
     /// Refills whose key another client had refilled since the miss.
     package var duplicateQueries: UInt64 = 0
+    /// Values that a connection has extended and then replaced, without a miss.
+    package var earlyRefreshes: UInt64 = 0
     /// The writes that are no refills, by kind.
     package var updates: UInt64 = 0
     package var adds: UInt64 = 0

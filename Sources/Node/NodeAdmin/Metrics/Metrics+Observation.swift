@@ -9,6 +9,7 @@ extension ObservationReport {
         (misses, unrefilledMisses, droppedMisses) = (counts.misses, counts.unrefilledMisses, counts.droppedMisses)
         (refillCounts, duplicateQueries) = (counts.refillTimes.buckets, counts.duplicateQueries)
         (staleSets, busyRefills) = (counts.staleSets, counts.busyRefills)
+        earlyRefreshes = counts.earlyRefreshes
         (updates, adds, increments, deletes) = (counts.updates, counts.adds, counts.increments, counts.deletes)
         summarize(bounds: LatencyHistogram.bounds)
     }
@@ -58,6 +59,11 @@ extension Metrics.Page {
             "Observed refills whose key another client had refilled since the miss.",
             \.duplicateQueries
         )
+        add(
+            "henge_cache_aside_observed_early_refreshes_total",
+            "Observed values that a connection extended and then replaced, without a miss.",
+            \.earlyRefreshes
+        )
         let times = "henge_cache_aside_observed_refill_seconds"
         family(times, "histogram", "Time from an observed miss to its refill.")
         for (prefix, counts) in observed { histogram(times, [("prefix", prefix)], counts.refillTimes) }
@@ -73,7 +79,7 @@ extension Metrics.Page {
         family(
             flags,
             "gauge",
-            "1 if this node's keys look like sessions, locks or counters, or change faster than their query; otherwise 0."
+            "1 if this node's keys look like sessions, locks or counters, change faster than their query, or are refreshed early; otherwise 0."
         )
         for (prefix, counts) in observed {
             let raised = ObservationReport(prefix: prefix, counts).flags

@@ -34,6 +34,7 @@ struct RefillGuard: ~Copyable {
 
     private var settings = CacheAsideSettings()
     private var prefixes = KeyPrefixes([])
+    private var noWaitKeys = NoWaitKeys([])
     private var invalidations: Invalidations
     /// Its moments are stamps of `invalidations`.
     private var prefixFlushes = FlushTimes()
@@ -60,6 +61,7 @@ struct RefillGuard: ~Copyable {
     /// Returns whether the covered keys have changed. `forget` must follow for all slices then.
     mutating func adopt(_ topology: Topology) -> Bool {
         let old = exchange(&settings, with: topology.cacheAside)
+        noWaitKeys = NoWaitKeys(settings.noWaitPrefixes)
         guard
             old.prefixes != settings.prefixes || old.exceptions != settings.exceptions
                 || prefixes.sessions != topology.sessions
@@ -107,7 +109,7 @@ struct RefillGuard: ~Copyable {
             notes.noteTimeout(key.hash, now: now)
         }
         var decision = RefillNotes.Decision.miss
-        if role == .mayWait || role == .hasWaited {
+        if role == .mayWait || role == .hasWaited, !noWaitKeys.contains(key.bytes) {
             decision = notes.decide(key.hash, tenant: key.tenant, stamp: stamp, origin: origin, settings, now: now)
         }
         let bound = MissBound(

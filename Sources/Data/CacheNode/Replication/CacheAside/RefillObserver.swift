@@ -19,6 +19,7 @@ struct RefillObserver: ~Copyable {
     private var settings = CacheAsideSettings()
     private var prefixes = KeyPrefixes([])
     private var misses: ObservedMisses
+    private var refreshes = EarlyRefreshes()
     private let firstSlice: Int
     private var lastFlushes: SliceColumn<Flush>
     /// Its moments are the numbers of the next misses.
@@ -83,6 +84,11 @@ struct RefillObserver: ~Copyable {
         case .add: counts[prefix].adds += 1
         case .increment, .decrement: counts[prefix].increments += 1
         default: counts[prefix].updates += 1
+        }
+        if frame.verb == .set, !isExpired,
+            refreshes.noteSet(frame, hash: hash, windowMilliseconds: settings.windowMilliseconds, now: now)
+        {
+            counts[prefix].earlyRefreshes += 1
         }
         misses.forEach(of: hash) { _, miss in
             if miss.invalidations < .max { miss.invalidations += 1 }
