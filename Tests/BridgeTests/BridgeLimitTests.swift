@@ -12,11 +12,23 @@ private final class Rig: BridgeHost {
     private(set) var bridge: BridgeCore?
     private var now = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 0)
 
-    init(_ phase: Phase) throws {
+    /// - Parameter identity: what the server at `--henge` replies to `stats cluster`.
+    init(_ phase: Phase, identity: String = "STAT cluster_name henge\r\nEND\r\n") throws {
         let saved = SavedState(phase: phase, unixMilliseconds: 0, ignoredHosts: [])
         bridge = try BridgeCore(BridgeConfiguration(), saved: saved, isNew: false, host: self, now: now)
         bridge?.advance()
         bridge?.accept(client)
+        for (side, connection) in connections where side == .henge { receive(identity, on: connection) }
+    }
+
+    /// The connection that has moves and probes. The bridge opens it first at Henge, and after the statistics' at the old server.
+    func channel(_ side: Side) -> Connection { connections.filter { $0.side == side }[side == .old ? 1 : 0].connection }
+
+    /// Answers the first probes, and lets a client's read get as far as the `add` at Henge.
+    func beginMove() {
+        for side in Side.allCases { receive("VERSION 1\r\n", on: channel(side)) }
+        receive("get k\r\n", on: client)
+        receive("VA 1 f0 t-1\r\nv\r\n", on: channel(.old))
     }
 
     /// The client's connection to the target, after its first request.
@@ -97,6 +109,56 @@ private final class Rig: BridgeHost {
         #expect(rig.bridge?.state.phase == .henge && rig.client.state == .closed)
     }
 
+    @Test(arguments: [Phase.toHenge, .henge], ["ERROR\r\n", "END\r\n"])
+    func `a bridge that restarts with another server as Henge serves nobody`(phase: Phase, identity: String) throws {
+        let rig = try Rig(phase, identity: identity)
+        rig.wait(0)
+        let status = BridgeStatus(try #require(rig.bridge))
+        #expect(rig.client.state == .closed && !status.isReady)
+        #expect(status.problems.contains { $0.contains("is not a Henge node") })
+    }
+
+    @Test(arguments: [("v", 0), ("w", 1)])
+    func `a move that finds another value at the target is a conflict`(value: String, conflicts: Int) throws {
+        let rig = try Rig(.toHenge)
+        rig.beginMove()
+        rig.receive("NOT_STORED\r\n", on: rig.channel(.henge))
+        rig.receive("VA 1 f0 t-1\r\n\(value)\r\n", on: rig.channel(.henge))
+        #expect(rig.channel(.old).output.unsent.text.hasSuffix("delete k\r\n"))
+        #expect(rig.bridge?.context.counts.conflicts == conflicts)
+    }
+
+    @Test(arguments: [false, true])
+    func `a moved item that is gone counts as lost, unless a client has changed it`(isDeleted: Bool) throws {
+        let rig = try Rig(.toHenge)
+        rig.beginMove()
+        rig.receive("STORED\r\n", on: rig.channel(.henge))
+        rig.receive("DELETED\r\n", on: rig.channel(.old))
+        rig.wait(Limits.probe)
+        if isDeleted { rig.receive("delete k\r\n", on: rig.client) }
+        rig.receive("VERSION 1\r\nNOT_FOUND\r\n", on: rig.channel(.henge))
+        #expect(rig.bridge?.mover?.sample.lostPercent == (isDeleted ? 0 : 100))
+    }
+
+    @Test func `no key moves to Henge while a move that has timed out may still arrive`() throws {
+        let rig = try Rig(.toHenge)
+        rig.beginMove()
+        let stuck = rig.channel(.henge)
+        rig.wait(Limits.ownReply + Limits.probe)
+        #expect(stuck.state == .halfClosed && rig.bridge?.mover?.awaitsAbandonedWrites == true)
+        rig.bridge?.handle(.endOfInput, on: stuck)
+        #expect(stuck.state == .closed && rig.bridge?.mover?.awaitsAbandonedWrites == false)
+    }
+
+    @Test func `connections beyond the limit are closed instead of awaited`() throws {
+        let rig = try Rig(.henge)
+        let henge = try #require(rig.bridge?.henge)
+        for _ in 0...Limits.abandoned { henge.abandon(henge.connect(isBinary: false), hasMoves: false) }
+        #expect(henge.abandoned.count == Limits.abandoned && rig.link.state == .closed)
+        henge.abandon(henge.connect(isBinary: false), hasMoves: true)
+        #expect(rig.link.state == .halfClosed)
+    }
+
     @Test func `a phase that cannot be saved does not begin`() throws {
         let rig = try Rig(.toHenge)
         var refusal: BridgeError?
@@ -112,7 +174,10 @@ private final class Rig: BridgeHost {
         (bridge.context.counts.movedItems, bridge.context.counts.hits) = (1, 4)
         #expect(BridgeStatus(bridge).sourceHitShare == 0.25)
         #expect(BridgeStatus(bridge).advice.hasPrefix("wait"))
-        rig.wait(61_000)
+        for _ in 0...60 {
+            rig.receive("VERSION 1\r\n", on: rig.channel(.henge))
+            rig.wait(Limits.probe - Limits.tick)
+        }
         bridge.context.counts.hits += 100
         #expect(BridgeStatus(bridge).advice.contains("under 1%"))
     }

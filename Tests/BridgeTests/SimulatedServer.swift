@@ -4,6 +4,11 @@ import MemcacheProtocol
 
 /// The old server, or Henge behind a gateway. It tells simulated clients from the bridge by the commands that they use.
 final class SimulatedServer {
+    /// One connection's input that waits for the end of a pause.
+    private final class Backlog {
+        var work: [() -> Void] = []
+    }
+
     var items: [String: Item] = [:]
     var clientAddresses: [String] = []
     var totalConnections = 0
@@ -29,9 +34,25 @@ final class SimulatedServer {
         totalConnections += 1
         clientAddresses.append(address)
         wire.onClose = { self.clientAddresses.removeAll { $0 == address } }
+        let backlog = Backlog()
         wire.onBytes = { [self] bytes, sentAt in
-            let work = { _ = wire.send(bytes.withUnsafeBytes { self.answer($0, sentAt: sentAt) }) }
-            if isPaused { deferred.append(work) } else { work() }
+            run(from: wire, backlog) { _ = wire.send(bytes.withUnsafeBytes { self.answer($0, sentAt: sentAt) }) }
+        }
+        wire.onHalfClose = { [self] in run(from: wire, backlog) { _ = wire.hangUp() } }
+    }
+
+    /// After a pause, the connections that the bridge has given up are served later than the others.
+    private func run(from wire: Wire, _ backlog: Backlog, _ work: @escaping () -> Void) {
+        guard isPaused || !backlog.work.isEmpty else { return work() }
+        backlog.work.append(work)
+        guard backlog.work.count == 1 else { return }
+        let catchUp = { for work in exchange(&backlog.work, with: []) { work() } }
+        deferred.append { [world] in
+            if wire.isHalfClosed {
+                world.at(world.time + world.draw(0...World.lateMilliseconds), catchUp)
+            } else {
+                catchUp()
+            }
         }
     }
 
@@ -49,6 +70,7 @@ final class SimulatedServer {
     private func execute(_ request: Request, _ bytes: UnsafeRawBufferPointer, sentAt: Int) -> String {
         let key = Self.text(request.key(in: bytes))
         if request.command == .version { return "VERSION 1.6.45" }
+        if bytes.starts(with: "stats cluster".utf8) { return "STAT cluster_name henge\r\nEND" }
         if isCutOff { return refuse(request, key) }
         switch request.command {
         case .metaGet:
@@ -73,7 +95,7 @@ final class SimulatedServer {
     }
 
     private func read(_ key: String) -> String {
-        if items[key] != nil || !world.mayBeUnmoved(key) { world.checker.observe(key, items[key]) }
+        if items[key] != nil || !world.mayBeUnmoved(key, to: self) { world.checker.observe(key, items[key]) }
         return items[key].map { "VALUE \(key) 0 \(String($0.value).count) 1\r\n\($0.value)\r\n" } ?? ""
     }
 
@@ -108,6 +130,7 @@ final class SimulatedServer {
     private func statistics(_ group: String) -> [String] {
         switch group {
         case "": ["STAT total_connections \(totalConnections)", "STAT curr_items \(items.count)"]
+        case "settings": []
         case "conns": clientAddresses.enumerated().map { "STAT \($0):addr tcp:\($1)" }
         default: items.keys.sorted().prefix(2).map { "ITEM \($0) [1 b; 0 s]" }
         }

@@ -7,7 +7,10 @@ final class Wire {
     /// Receives the bytes that the bridge has sent, and the time of sending.
     var onBytes: ([UInt8], _ sentAt: Int) -> Void = { _, _ in }
     var onClose: () -> Void = {}
+    /// Called when the peer has got all bytes of a connection whose sending side the bridge has closed.
+    var onHalfClose: () -> Void = {}
     private(set) var isClosed = false
+    private(set) var isHalfClosed = false
     private unowned let world: World
     /// The latest arrival in each direction.
     private var (atPeer, atBridge) = (0, 0)
@@ -20,6 +23,11 @@ final class Wire {
     /// Takes the bridge's output. Returns whether the bridge must be notified of the send.
     func flush() -> Bool {
         if connection.state == .closed { close() }
+        defer {
+            if connection.state == .halfClosed, !isClosed, !exchange(&isHalfClosed, with: true) {
+                world.at(max(atPeer, world.time) + 1) { self.onHalfClose() }
+            }
+        }
         guard !isClosed, !connection.output.isEmpty else { return false }
         let (bytes, sentAt, isReported) = (connection.output.array(), world.time, connection.reportsSends)
         connection.output.removeAll()

@@ -7,6 +7,8 @@ import SimulationSupport
 ///
 /// A run is a series of episodes. Each has a step of the operator, a burst of requests around it, and often a fault.
 final class World: BridgeHost {
+    /// How long after a pause a server may execute the requests of an abandoned connection.
+    static let lateMilliseconds = 400
     private static let episodes = 12
     private static let episodeMilliseconds = 7000
     /// Longer than any round trip.
@@ -86,7 +88,9 @@ final class World: BridgeHost {
     // MARK: - Permitted misses
 
     /// A read goes on to the target when its move fails.
-    func mayBeUnmoved(_ key: String) -> Bool { !isCalm && phase.source.flatMap { server($0).items[key] } != nil }
+    func mayBeUnmoved(_ key: String, to target: SimulatedServer) -> Bool {
+        !isCalm && phase.source != nil && (target === old ? henge : old).items[key] != nil
+    }
 
     /// The bridge may flush the source for a client, and the old server after a crash if so configured.
     func noteOwnFlush(of flushed: SimulatedServer) {
@@ -100,7 +104,17 @@ final class World: BridgeHost {
         burst()
         if phase == .old, !isStepPending, time > directUntil, chance(0.3) { startDirectClient() }
         at(time + 150, takeStep)
-        at(time + 150 + draw(0...200), injectFault)
+        if phase.target == .henge, chance(0.25) {
+            at(time + draw(10...120), pauseHengeAcrossStep)
+        } else {
+            at(time + 150 + draw(0...200), injectFault)
+        }
+    }
+
+    /// Moves and requests are stuck in Henge when the operator goes back. Clients are busy while it resumes, and afterwards.
+    private func pauseHengeAcrossStep() {
+        henge.fail(for: 1500, isCutOff: false)
+        for delay in [-100, Self.lateMilliseconds] { at(henge.faultEnd + delay, burst) }
     }
 
     private func burst() {
@@ -110,14 +124,17 @@ final class World: BridgeHost {
 
     private func takeStep() {
         guard !isStepPending, let bridge else { return }
-        var request = PhaseRequest(
+        let step: PhaseRequest.Step =
             phase.source != nil && chance(0.3) ? .finish : phase.target == .old ? .switch : .back
-        )
+        var request = PhaseRequest(step)
         request.isForced = time > directUntil && chance(0.9)
         request.flushes = true
         isStepPending = true
         bridge.changePhase(request) { [self] refusal in
             isStepPending = false
+            if let refusal, step == .back, time > old.faultEnd + Self.settleMilliseconds {
+                checker.report(.needlessError, "back was refused although the old server is well: \(refusal)")
+            }
             if refusal?.check == .notEmpty { henge.items = [:] }
             if refusal?.check == .directClients, time > directUntil + 2 * Self.settleMilliseconds, isCalm {
                 checker.report(.needlessError, "the bridge took itself for a direct client")

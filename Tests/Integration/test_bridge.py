@@ -220,7 +220,7 @@ class BridgeTest(BridgeCase):
             while switch.poll() is None:
                 socket.create_connection(old).close()
                 time.sleep(0.2)
-            self.assertIn("short connections", switch.stderr.read())
+            self.assertIn("--allow-short-connections", switch.stderr.read())
         bridges.run([bridge], "switch", "--ignore", old[0])
         self.assertEqual(bridge.status()["problems"], [])
 
@@ -342,6 +342,13 @@ class SourcesTest(BridgeCase):
                 self.assertIn("CLIENT_ERROR", talk.ask(request))
         self.assertEqual(reader.get("session:0"), "new")
 
+        # Without a users file, a client's login is neither needed nor stored as an item.
+        plain = self.start_bridge(old, at_node, *sides, name="plain")
+        self.assertIsNone(self.connect(plain.client).get("login"))
+        self.assertIn("authentication failure", self.connect(plain.client).set("login", "shop wrong"))
+        talk = self.connect(plain.client)
+        self.assertEqual((talk.set("login", f"shop {PASSWORD}"), talk.get("login")), ("STORED", None))
+
         untrusting = self.start_bridge(old, at_node, "--old-tls", name="untrusting")
         self.assert_refused([untrusting], "switch", "certificate")
         reading = self.start_bridge(old, at_node, *sides, "--henge-login-file", self.login_file("reader"), name="ro")
@@ -363,6 +370,14 @@ class SourcesTest(BridgeCase):
         self.addCleanup(client.disconnect_all)
         self.round_trip([bridge], client, self.connect(node))
         self.assertIn(self.seconds_left, range(500, 602))
+        # Without a users file, clients log in with the bridge's own account.
+        plain = self.start_bridge(old, node, *options[:2], options[-1], self.login_file("shop@pool"), name="plain")
+        known, other = (bmemcached.Client([text_of(plain.client)], "shop@pool", secret) for secret in (PASSWORD, "x"))
+        for each in (known, other):
+            self.addCleanup(each.disconnect_all)
+        self.assertEqual(known.get("session:0"), "new")
+        self.assertRaises(bmemcached.exceptions.MemcachedException, other.get, "session:0")
+        self.assertIn("--users-file", " ".join(plain.status()["problems"]))
         wrong = self.start_bridge(old, node, *options, self.login_file("nobody"), name="wrong")
         self.assert_refused([wrong], "switch", "login was refused")
 

@@ -94,7 +94,8 @@ class MigrationTest(support.ClusterTest):
 
     def finish(self) -> None:
         owners = {application.library: application for application in self.applications}
-        for key in bridges.run(self.bridges, "keys").splitlines():
+        # Each key is read by its own application, so the planted leftovers stay behind.
+        for key in bridges.run(self.bridges, "keys", "--include-duplicates").splitlines():
             owners[key.partition(":")[0]].warm(key)
         bridges.run(self.bridges, "finish")
 

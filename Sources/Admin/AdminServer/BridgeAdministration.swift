@@ -23,6 +23,13 @@ package struct BridgeReport: Codable, Sendable {
     package var directClients: [String]?
     /// The items on the old server; nil if that is unknown, or keys move towards it.
     package var itemsLeft: Int?
+    /// The size of the old server's items, and what Henge can hold after replicas; nil if a side does not report it.
+    package var oldBytes: Int?
+    package var hengeBytes: Int?
+    /// The moves since the start that found another value at the target.
+    package var conflicts: Int?
+    /// True in the phase `old` after `back` and `finish`; otherwise nil.
+    package var hasGoneBack: Bool?
     /// The average of the last minute.
     package var movesPerSecond = 0.0
     /// The share of the last minute's hits that came from the source, from 0 to 1; nil without a source or hits.
@@ -42,6 +49,10 @@ package struct BridgeStepRequest: Codable, Sendable {
     package var step: String
     /// Do not check for direct clients.
     package var force: Bool?
+    /// Check only for the direct clients that stay connected.
+    package var allowShortConnections: Bool?
+    /// Do not check that Henge can hold the old server's items.
+    package var allowLoss: Bool?
     /// IP addresses that do not count as direct clients.
     package var ignore: [String]?
     /// Do not check that Henge is empty.

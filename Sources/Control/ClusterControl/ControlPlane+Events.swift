@@ -104,7 +104,9 @@ extension ControlPlane {
         guard !peers[index].isGone, peers[index].supported ?? clusterVersion >= clusterVersion else { return }
         switch message {
         case .report(let report):
-            let isNews = peers[index].report.readsReplicas != report.readsReplicas
+            let isNews =
+                peers[index].report.readsReplicas != report.readsReplicas
+                || peers[index].report.diskTier?.sizeBytes != report.diskTier?.sizeBytes
             if peers[index].report.hasDiskFailed != report.hasDiskFailed { tickSoon(call.now.instant) }
             peers.note(report, of: index)
             adopt(report.hold, &call)

@@ -8,6 +8,12 @@ package struct BridgeConfiguration: Sendable {
         let password: String
 
         package init(name: String, password: String) { (self.name, self.password) = (name, password) }
+
+        /// Takes no longer for a password that begins like the right one.
+        func matches(_ name: String, _ password: [UInt8]) -> Bool {
+            let difference = zip(self.password.utf8, password).reduce(0) { $0 | ($1.0 ^ $1.1) }
+            return difference == 0 && password.count == self.password.utf8.count && name == self.name
+        }
     }
 
     /// The protocol of the bridge's own requests to the old server. Clients' requests are never translated.
@@ -23,6 +29,9 @@ package struct BridgeConfiguration: Sendable {
     package var rules = BridgeRules()
 
     package init() {}
+
+    /// Without a users file, clients may log in with the bridge's own account at the old server.
+    var takesLogins: Bool { users != nil || logins[.old] != nil }
 }
 
 /// The fixed limits. Times are in milliseconds.
@@ -35,6 +44,8 @@ enum Limits {
     static let abandonment: UInt64 = 100
     /// How long a change of phase may hold requests.
     static let drain: UInt64 = 500
+    /// How long the first requests after a start wait for Henge to prove its identity.
+    static let identity: UInt64 = 250
     /// How long the checks before it may take.
     static let checks: UInt64 = 20_000
     /// How long the old server must have had no other connection before a switch.
@@ -58,6 +69,8 @@ enum Limits {
     static let pipelineDepth = 1024
     /// Connections to the target that are kept for future clients.
     static let spareLinks = 64
+    /// The abandoned connections to Henge whose end is awaited: this many of clients, and as many of the bridge's own.
+    static let abandoned = 128
     /// How often a move is tried when Henge misses an item that it has.
     static let fetchAttempts = 3
 }

@@ -26,6 +26,7 @@ package final class BridgeCore {
     let old: Upstream
     let henge: Upstream
     let watch: DirectClientWatch
+    let limits: LimitWatch
     /// Nil in a phase without a source.
     private(set) var mover: Mover?
     private(set) var progress = RecentProgress()
@@ -38,6 +39,7 @@ package final class BridgeCore {
     private var listing: KeyListing?
     private var crashFlush = CrashFlush.notNeeded
     private var nextProbe: Instant
+    private let start: Instant
     private var hasDirectClients = false
 
     /// - Parameter isNew: whether the operator allows a start without a saved state.
@@ -59,16 +61,22 @@ package final class BridgeCore {
         old = Upstream(.old, context: context)
         henge = Upstream(.henge, context: context)
         watch = DirectClientWatch(old, context: context)
-        (nextDeadline, nextProbe) = (now.instant, now.instant)
+        limits = LimitWatch(old: old, henge: henge, context: context)
+        (nextDeadline, nextProbe, start) = (now.instant, now.instant, now.instant)
         try host.save(state)
         if saved != nil, configuration.flushesAfterCrash, configuration.rules.flushesAfterCrash { crashFlush = .due }
         beginPhase()
     }
 
     var target: Upstream { state.phase.target == .old ? old : henge }
-    var holdsRequests: Bool { crashFlush != .notNeeded || change?.holdsRequests == true }
+    var holdsRequests: Bool { crashFlush != .notNeeded || change?.holdsRequests == true || awaitsIdentity }
+    var acceptsClients: Bool { !lacksCrashFlush && target.identity.verdict != .foreign }
     /// Clients wait for the flush after a crash only while it can be expected to succeed.
-    var acceptsClients: Bool { crashFlush == .notNeeded || (crashFlush == .sent && old.problem == nil) }
+    var lacksCrashFlush: Bool { crashFlush == .due || (crashFlush == .sent && old.problem != nil) }
+
+    private var awaitsIdentity: Bool {
+        henge.identity.verdict == .unknown && state.phase != .old && !context.hasElapsed(Limits.identity, since: start)
+    }
 
     // MARK: - Events
 
@@ -136,6 +144,8 @@ package final class BridgeCore {
         old.probe(with: .version)
         // Reads keep the marker from being evicted while this bridge still needs it.
         henge.probe(with: state.phase == .old ? .fetch(EmptinessCheck.markerKey) : .version)
+        limits.surveyIfDue()
+        mover?.testSample()
         if crashFlush == .due { flushAfterCrash() }
         let direct = state.phase == .old ? [] : watch.clients(ignoring: state.ignoredHosts) ?? []
         if !direct.isEmpty, !hasDirectClients { context.host.log(.directClients(DirectClientWatch.summary(direct))) }
@@ -161,7 +171,7 @@ package final class BridgeCore {
     /// - Parameter completion: gets nil once the new phase is in force.
     package func changePhase(_ request: PhaseRequest, completion: @escaping (BridgeError?) -> Void) {
         guard change == nil else { return completion(BridgeError(.busy, "another step is in progress; try again")) }
-        guard let next = state.phase.after(request.step) else {
+        guard let next = state.phase.after(request.step, hasGoneBack: state.hasGoneBack == true) else {
             return completion(BridgeError(.phase, "the bridge is in the phase old, where only 'switch' is possible"))
         }
         if next == state.phase { return completion(nil) }

@@ -28,6 +28,8 @@ package struct BridgeError: Error, CustomStringConvertible {
         case phase, busy, unavailable, drain, disk, flush, listing
         case directClients = "direct-clients"
         case notEmpty = "not-empty"
+        case notHenge = "not-henge"
+        case tooSmall = "too-small"
     }
 
     package let check: Check
@@ -42,6 +44,7 @@ package struct BridgeCounts: Sendable {
     package var hits = 0
     package var movedItems = 0
     package var droppedItems = 0
+    package var conflicts = 0
     package var failedMoves = 0
     package var unmovedRequests = 0
     package var abandonedRequests = 0
@@ -61,6 +64,8 @@ final class BridgeContext {
     unowned let host: any BridgeHost
     var now: Now
     var counts = BridgeCounts()
+    /// When a login was last refused that only a users file could admit.
+    var lastUnknownLogin: Instant?
 
     init(_ configuration: BridgeConfiguration, host: any BridgeHost, now: Now) {
         self.configuration = configuration

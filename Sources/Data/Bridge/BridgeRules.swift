@@ -28,6 +28,8 @@ package struct BridgeRules: RuleSet {
     package var flushWaitsForMoves = true
     /// The phase changes only when no request or move is in flight.
     package var drainsBeforeChange = true
+    /// No key moves while Henge may still execute a write that the bridge has given up.
+    package var awaitsAbandonedConnections = true
     /// A phase is saved before it takes effect.
     package var savesPhase = true
     /// `switch` is refused while the old server has other clients.

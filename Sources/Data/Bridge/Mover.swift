@@ -4,7 +4,7 @@ import MemcacheProtocol
 
 /// Moves keys from the source to the target, for the duration of one phase.
 ///
-///     fetch ─┬─ item ──▶ add at the target ──▶ delete at the source
+///     fetch ─┬─ item ──▶ add at the target ──▶ if it has the key: compare ──▶ delete at the source
 ///            └─ miss ──▶ a read: done.  A write: delete at the old server, or test the key's presence in Henge
 ///
 /// A move runs to its end even if nobody waits for it any more.
@@ -29,7 +29,13 @@ final class Mover {
 
     let source: Upstream
     private(set) var lastFailure: (time: Instant, reason: String)?
+    /// The items of this phase that were too large for the target.
+    private(set) var oversizedCount = 0
+    /// Empty unless the target is Henge.
+    let sample: LossSample
     private let target: Upstream
+    /// Whether `back` has given up on the target.
+    private var isStopped = false
     private let context: BridgeContext
     private var moves: [Key: Move] = [:]
     /// By age. The first is in progress.
@@ -41,15 +47,30 @@ final class Mover {
         self.source = source
         self.target = target
         self.context = context
+        sample = LossSample(context)
     }
 
     var isIdle: Bool { queue.isEmpty }
     var isOverdue: Bool { context.rules.limitsWaiting && context.hasElapsed(Limits.move, since: queue.first?.start) }
 
+    /// Whether Henge may still execute a write that would undo a later request. A client's late write at the target is
+    /// no different from one without a bridge.
+    var awaitsAbandonedWrites: Bool { source.abandoned.mayWrite || target.abandoned.mayMove }
+
+    /// Fails the moves that wait for the target, and those that get that far before `resume`.
+    func stop() {
+        if !exchange(&isStopped, with: true) { target.failRequests("it does not reply") }
+    }
+
+    func resume() { isStopped = false }
+
+    func testSample() { sample.test(at: target) }
+
     /// Starts the moves that a batch needs next. `bytes` begin with its first request.
     func advance(_ batch: Batch, in bytes: Bytes) {
         guard batch.outcome == .pending else { return }
-        if isOverdue { return batch.fail() }
+        let isForeign = source.identity.verdict == .foreign || target.identity.verdict == .foreign
+        if isOverdue || awaitsAbandonedWrites || isForeign { return batch.fail() }
         guard !batch.isWaiting else { return }
         if batch.takeFlush() { return joinFlush(batch) }
         if flush != nil {
@@ -60,7 +81,10 @@ final class Mover {
         batch.takeKeys(from: bytes) { key, isWrite in
             let move = (context.rules.movesOneAtATime ? moves[Key(bytes: key)] : nil) ?? startMove(key)
             // A read's move differs only after a miss, where it ends. So a write can join it at any time.
-            if isWrite { move.isForWrite = true }
+            if isWrite {
+                move.isForWrite = true
+                sample.noteWrite(key)
+            }
             batch.beginWait()
             move.batches.append(batch)
         }
@@ -103,12 +127,32 @@ final class Mover {
             context.counts.droppedItems += 1
             return delete(move)
         }
+        if isStopped { return fail(move, at: target, "it does not reply") }
         if !context.rules.addsBeforeDeleting { source.send(.delete(move.key)) { _ in } }
+        let (digest, seconds) = (item.digest, item.secondsLeft ?? context.configuration.assumedSeconds ?? 0)
         target.send(.add(move.key, item, exptime: exptime)) { [self] reply in
             switch reply {
-            case .done, .exists: context.counts.movedItems += 1
-            case .tooLarge: context.counts.droppedItems += 1
+            case .done:
+                context.counts.movedItems += 1
+                if target.side == .henge, !move.isForWrite { sample.noteMoved(move.key, seconds: seconds) }
+            case .exists: return compare(move, with: digest)
+            case .tooLarge:
+                context.counts.droppedItems += 1
+                oversizedCount += 1
             default: return fail(move, at: target, reply.problem)
+            }
+            delete(move)
+        }
+    }
+
+    /// The target has the same item after an interrupted move. Another one means that the source had an outdated copy, which a
+    /// client with other hashing has asked for. The target's stays in both cases.
+    private func compare(_ move: Move, with digest: UInt64) {
+        target.send(.fetch(move.key)) { [self] reply in
+            if case .item(let item) = reply, item.digest != digest {
+                context.counts.conflicts += 1
+            } else {
+                context.counts.movedItems += 1
             }
             delete(move)
         }
@@ -170,6 +214,7 @@ final class Mover {
         guard let (move, isSent, _) = flush, !isSent, moves.isEmpty || !context.rules.flushWaitsForMoves else { return }
         flush?.isSent = true
         source.send(.flush) { [self] reply in
+            sample.noteFlush()
             for batch in flush.take()?.held ?? [] { batch.endWait() }
             if case .done = reply { end(move) } else { fail(move, at: source, reply.problem) }
         }

@@ -102,6 +102,8 @@ package final class Topology: Sendable {
     package let seesQuorum: Bool
     /// No failover takes longer under the cluster's settings. A slice that stays unserved for longer is in an outage.
     package let failoverMillisecondsMax: UInt64
+    /// The memory and disk of all members, divided by `ownerCount`; 0 if it is unknown.
+    package let capacityBytes: UInt64
     /// The cluster's settings. They are off before cluster version 3, whose frames carry the bounds of misses.
     package let cacheAside: CacheAsideSettings
     /// The cluster's setting. It is empty before cluster version 5, and at a gateway while cache-aside is off.
@@ -125,6 +127,7 @@ package final class Topology: Sendable {
         lacksQuorum: Bool = false,
         seesQuorum: Bool = true,
         failoverMillisecondsMax: UInt64? = nil,
+        capacityBytes: UInt64 = 0,
         cacheAside: CacheAsideSettings = CacheAsideSettings(),
         sessions: SessionPrefixes = .empty
     ) {
@@ -146,6 +149,7 @@ package final class Topology: Sendable {
         self.lacksQuorum = lacksQuorum
         self.seesQuorum = seesQuorum
         self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
+        self.capacityBytes = capacityBytes
         self.cacheAside = cacheAside.limited(to: clusterVersion)
         self.sessions = clusterVersion >= .fifth ? sessions : .empty
     }

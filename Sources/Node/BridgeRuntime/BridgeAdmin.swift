@@ -18,6 +18,8 @@ struct BridgeAdmin: BridgeAdministration {
         (report.clients, report.directClients) = (status.clients, status.directClients)
         (report.movesPerSecond, report.sourceHitShare) = (status.movesPerSecond, status.sourceHitShare)
         (report.itemsLeft, report.problems) = (status.itemsLeft, status.problems)
+        (report.oldBytes, report.hengeBytes) = (status.oldBytes, status.hengeBytes)
+        (report.conflicts, report.hasGoneBack) = (status.counts.conflicts, status.hasGoneBack ? true : nil)
         let warnings = files.current.warnings
         if !warnings.isEmpty { report.warnings = warnings }
         return report
@@ -31,6 +33,8 @@ struct BridgeAdmin: BridgeAdministration {
         (request.isForced, request.allowsItems, request.flushes) = (
             body.force == true, body.allowItems == true, body.flush
         )
+        request.allowsShortConnections = body.allowShortConnections == true
+        request.allowsLoss = body.allowLoss == true
         request.ignoredHosts = try body.ignore?.map { text throws(AdministrationError) in
             guard let address = IPAddress(text) else { throw .malformed("cannot ignore '\(text)': pass an IP address") }
             return address

@@ -20,11 +20,13 @@ enum BridgeMetrics {
         metric("clients", status.clients, "Open client connections.")
         metric("direct_clients", status.directClients?.count, "Other clients of the old server, if it lists them.")
         metric("items_left", status.itemsLeft, "Items on the old server that have not moved to Henge.")
+        metric("abandoned_connections", status.abandonedConnections, "Connections given up that Henge has not closed.")
         let counts = status.counts
         metric("requests_total", counts.requests, "Requests from clients.")
         metric("hits_total", counts.hits, "Values returned to clients.")
         metric("moved_items_total", counts.movedItems, "Items moved from the source to the target.")
         metric("dropped_items_total", counts.droppedItems, "Items not copied: expiring, marked as stale, or too large.")
+        metric("conflicts_total", counts.conflicts, "Moves that found another value at the target, which stayed.")
         metric("failed_moves_total", counts.failedMoves, "Moves that ended in an error of either side.")
         metric("unmoved_requests_total", counts.unmovedRequests, "Requests that met a failed or overdue move.")
         metric("abandoned_requests_total", counts.abandonedRequests, "Requests dropped because their client had left.")

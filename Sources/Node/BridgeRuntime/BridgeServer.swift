@@ -14,7 +14,7 @@ import SystemdSupport
 // There is no orderly handover at a stop: a move can be interrupted anywhere, and the phase is already on disk.
 
 package enum BridgeServer {
-    /// Descriptors beyond the two of each client: spare and own connections, admin ports and files.
+    /// Descriptors beyond the two of each client: spare, abandoned and own connections, admin ports and files.
     private static let spareDescriptors = 512
 
     /// Runs a bridge until it is stopped.
@@ -90,6 +90,9 @@ package enum BridgeServer {
             )
             if flags.new, saved != nil {
                 logger.warning("continuing in the saved phase; remove --new, so that a lost data directory is noticed")
+            }
+            if flags.oldLoginFile != nil, flags.usersFile == nil {
+                logger.warning("unlike the old server, the bridge serves clients without a login; pass --users-file")
             }
             if configuration.connectionsMax < flags.maxConnections {
                 logger.warning(

@@ -76,6 +76,8 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var sessions = SessionPrefixes.empty
     /// See `Topology.failoverMillisecondsMax`. It travels with `nodes`; peer protocol 16 neither sends nor reads it.
     package var failoverMillisecondsMax: UInt32?
+    /// See `Topology.capacityBytes`. It travels after `failoverMillisecondsMax`, and release 0.5 ignores it.
+    package var capacityBytes: UInt64 = 0
     /// The slices that have changed, in order.
     package var routes: [Route] = []
     /// The desired owners of those slices, `ownerCount` for each. From cluster version 3 on, none if they have not changed.
@@ -95,7 +97,10 @@ package struct TopologyUpdate: Hashable, Sendable {
             buffer.append(!cacheAside.isOn ? 0 : sessions.isEmpty ? 1 : 2)
             buffer.append(width > 0 ? 1 : 0)
         }
-        if let failoverMillisecondsMax { buffer.appendInteger(failoverMillisecondsMax) }
+        if let failoverMillisecondsMax {
+            buffer.appendInteger(failoverMillisecondsMax)
+            if capacityBytes > 0 { buffer.appendInteger(capacityBytes) }
+        }
         Frame.endFields(start, in: &buffer)
         for node in nodes {
             buffer.appendVarint(node.number.value)
@@ -150,6 +155,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         var width = ownerCount
         if clusterVersion >= .third, try fields.integer(UInt8.self) == 0 { width = 0 }
         if fields.remaining >= 4 { failoverMillisecondsMax = try fields.integer() }
+        if fields.remaining >= 8 { capacityBytes = try fields.integer() }
         while reader.remaining > 0 {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }

@@ -8,7 +8,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 
-from harness import bridges, memcached
+from harness import bridges, memcached, nodes
 
 HERE = pathlib.Path(__file__).resolve().parent
 FILE, PHASE = "bridge.json", "to-henge"
@@ -16,14 +16,16 @@ FILE, PHASE = "bridge.json", "to-henge"
 
 @contextlib.contextmanager
 def running(program: str) -> Iterator[bridges.Bridge]:
-    """A new bridge between two memcached servers."""
+    """A new bridge between a memcached server and a node."""
     with (
         tempfile.TemporaryDirectory() as directory,
         memcached.Server() as old,
-        memcached.Server() as target,
-        bridges.Bridge(program, pathlib.Path(directory, "bridge"), old.address, target.address) as bridge,
+        nodes.Cluster(program, 1, memory="32M") as cluster,
     ):
-        yield bridge
+        cluster.start_all()
+        cluster.wait_ready(timeout=120)
+        with bridges.Bridge(program, pathlib.Path(directory, "bridge"), old.address, cluster.nodes[0].client) as bridge:
+            yield bridge
 
 
 def record(program: str, release: str) -> None:

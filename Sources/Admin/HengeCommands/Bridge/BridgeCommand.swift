@@ -1,5 +1,6 @@
 import AdminServer
 import ArgumentParser
+import ClusterCore
 import Settings
 
 /// Runs and controls bridges.
@@ -69,14 +70,17 @@ struct BridgeCommand: ParsableCommand {
             commandName: "switch",
             abstract: "Serve from Henge, and move each key there at its first use.",
             discussion: """
-                Refused while the old server has other clients, which can take ten seconds to rule out, or while \
-                Henge has items from before the migration.
+                Refused while the old server has other clients, which can take ten seconds to rule out, while \
+                Henge has items from before the migration, or if Henge cannot hold the old servers' items.
                 """
         )
 
         @OptionGroup var bridges: BridgeList
         @Option(help: ArgumentHelp("monitors that may stay connected to the old server", valueName: "IP,…"))
         var ignore: [String] = []
+        @Flag(help: "accept health checks of the old server; clients that stay connected are still refused")
+        var allowShortConnections = false
+        @Flag(help: "accept that Henge has less room, or a lower limit on an item's size") var allowLoss = false
         @Flag(help: "do not check for direct clients; for servers without 'stats conns'") var force = false
         @Flag(help: "accept that Henge has items, because none of them has a key of this pool") var allowItems = false
 
@@ -84,7 +88,24 @@ struct BridgeCommand: ParsableCommand {
             var step = BridgeStepRequest("switch")
             (step.force, step.allowItems) = (force, allowItems)
             if !ignore.isEmpty { step.ignore = ignore.flatMap { $0.split(separator: ",").map(String.init) } }
-            return try await take(step, at: bridges.contactAll(in: context), in: context)
+            (step.allowShortConnections, step.allowLoss) = (allowShortConnections, allowLoss)
+            let entries = try await bridges.contactAll(in: context)
+            if !allowLoss { try Self.requireRoom(for: entries.map(\.report)) }
+            return try await take(step, at: entries, in: context)
+        }
+
+        /// Each bridge knows only its own server's items.
+        private static func requireRoom(for reports: [BridgeReport]) throws(CommandError) {
+            let sizes = reports.filter { ["old", "to-old"].contains($0.phase) }.compactMap(\.oldBytes)
+            let needed = sizes.reduce(0, &+)
+            guard sizes.count > 1, let room = reports.compactMap(\.hengeBytes).min(), room < needed else { return }
+            throw CommandError(
+                .refused,
+                """
+                the old servers have \(Readable.bytes(needed)) of items, but Henge holds about \(Readable.bytes(room)) \
+                after replicas; add memory, or pass --allow-loss
+                """
+            )
         }
     }
 
@@ -94,7 +115,7 @@ struct BridgeCommand: ParsableCommand {
             abstract: "Serve from the old server again, and move each key there at its first use.",
             discussion: """
                 After 'finish', the old server's items are outdated, so this flushes it and asks for confirmation. \
-                First return all applications to the bridges.
+                First return all applications to the bridges. Requests that Henge does not answer fail.
                 """
         )
 
@@ -138,7 +159,7 @@ struct BridgeCommand: ParsableCommand {
                     "only some bridges serve from Henge; run 'switch' for \(names), or 'back' for the others"
                 )
             }
-            if !yes, context.isTerminal {
+            if !yes, context.isTerminal, entries.contains(where: { $0.report.phase.hasPrefix("to-") }) {
                 context.show(BridgeText.lines(entries.map(\.report), columns: context.size().columns))
                 try Confirmation.ask("Give up the items that have not moved?", in: context)
             }
@@ -150,46 +171,65 @@ struct BridgeCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "keys",
             abstract: "Print the keys that have not moved yet, one per line.",
-            discussion: "To move them, read each through the application's own client library."
+            discussion: """
+                To move them, read each through its own application's client library. Name all bridges of the pool: \
+                keys that are on several old servers are left out, because all but one of their copies are outdated.
+                """
         )
 
         @OptionGroup var bridges: BridgeList
+        @Flag(help: "also print keys that are on several old servers; a loop with other hashing moves stale values")
+        var includeDuplicates = false
 
         func run(in context: CommandContext) async throws -> ExitStatus {
             let entries = try await bridges.contactAll(in: context)
-            // On the way back, all bridges have the same source.
-            let returning = entries.filter { $0.report.phase == "to-old" }.prefix(1)
-            for entry in entries.filter({ $0.report.phase != "to-old" }) + returning {
-                let keys = try await lines(from: entry.client)
-                guard context.isOutputTerminal else {
-                    try context.outputBytes(keys)
-                    continue
+            var pool = PoolKeys()
+            var servers: Set<[String]> = []
+            for entry in entries where entry.report.phase != "to-old" {
+                if servers.insert([entry.report.name, entry.report.old]).inserted {
+                    pool.add(try await listing(from: entry.client))
                 }
-                let texts = keys.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
-                context.output(texts.map { PlainText.safe($0) + "\n" }.joined())
+            }
+            let duplicates = pool.duplicates
+            var keys = pool.unique + (includeDuplicates ? duplicates : [])
+            // On the way back, all bridges have the same source.
+            if let returning = entries.first(where: { $0.report.phase == "to-old" }) {
+                keys += try await listing(from: returning.client)
+            }
+            func text(_ key: [UInt8]) -> String { PlainText.safe(String(decoding: key, as: UTF8.self)) }
+            if context.isOutputTerminal {
+                context.output(keys.map { text($0) + "\n" }.joined())
+            } else {
+                try context.outputBytes(keys.flatMap { $0 + [UInt8(ascii: "\n")] })
+            }
+            if let example = duplicates.first, !includeDuplicates {
+                context.remark(
+                    """
+                    keys that are on several old servers were left out, \(Readable.count(duplicates.count)) in all, such \
+                    as '\(text(example))'; they move when their application uses them, or see --include-duplicates
+                    """
+                )
             }
             return .done
         }
 
         /// Collects a whole listing before it is printed, because memcached can hold locks while a listing waits.
-        private func lines(from client: AdminClient) async throws -> [UInt8] {
-            let newline = UInt8(ascii: "\n")
-            var lines: [UInt8] = []
+        private func listing(from client: AdminClient) async throws -> [[UInt8]] {
+            var keys: [[UInt8]] = []
             var cursor: Int?
             repeat {
                 let part = try await client.keys(BridgeKeysRequest(cursor: cursor))
-                for key in part.keys.compactMap({ Query.bytes(percentEncoded: $0[...]) }) where !key.contains(newline) {
-                    lines += key + [newline]
-                }
+                keys += part.keys.compactMap { Query.bytes(percentEncoded: $0[...]) }
+                    .filter { !$0.contains(UInt8(ascii: "\n")) }
                 cursor = part.cursor
             } while cursor != nil
-            return lines
+            return keys
         }
     }
 
-    /// The bridges that have left the phase `old`. If none has, returns all, so that the first explains why it refuses.
+    /// The bridges that have ever left the phase `old`. If none has, returns all, so that the first explains why it refuses.
     private static func switched(_ entries: [BridgeList.Entry]) -> [BridgeList.Entry] {
-        let switched = entries.filter { $0.report.phase != "old" }
+        let switched = entries.filter { $0.report.phase != "old" || $0.report.hasGoneBack == true }
         return switched.isEmpty ? entries : switched
     }
 

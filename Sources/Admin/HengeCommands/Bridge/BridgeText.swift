@@ -14,7 +14,14 @@ enum BridgeText {
         }
         var lines = table.lines(columns: columns) + [Line("")]
         for report in reports {
-            for problem in report.problems + (report.warnings ?? []) {
+            var warnings = report.problems + (report.warnings ?? [])
+            if let conflicts = report.conflicts, conflicts > 0 {
+                warnings.append(
+                    "moves have found another value at the target, which stayed, \(Readable.count(conflicts)) so far; "
+                        + "check that each key is read with its own application's hashing"
+                )
+            }
+            for problem in warnings {
                 lines += Line.sentence("\(report.name): \(problem)", label: "warning: ", .yellow, columns: columns)
             }
         }

@@ -216,6 +216,7 @@ extension ControlPlane {
             seesQuorum: hasQuorum || areMostVotersAlive,
             failoverMillisecondsMax: failoverMillisecondsMax
         )
+        publisher.note(diskBytes: peers.diskTier?.sizeBytes ?? 0)
         guard publisher.nextDeadline <= call.now.instant else { return }
         let (version, replicas, before) = (clusterVersion, replicas, (self.topology.cacheAside, self.topology.sessions))
         let settings = profiles.settings

@@ -28,6 +28,10 @@ struct TopologyPublisher: Sendable {
     private var lacksQuorum = false
     private var seesQuorum = true
     private var failoverMillisecondsMax: UInt64?
+    /// The size of this node's disk tier, which is known only some time after the start.
+    private var diskBytes = 0
+    /// The memory and disk of all members, as of `peersRevision`.
+    private var storageBytes: UInt64 = 0
 
     init(
         own: PeerNumber,
@@ -80,6 +84,10 @@ struct TopologyPublisher: Sendable {
         isOutdated = true
     }
 
+    mutating func note(diskBytes: Int) {
+        if exchange(&self.diskBytes, with: diskBytes) != diskBytes { isOutdated = true }
+    }
+
     /// Something has changed that may wait for the end of the interval.
     mutating func invalidate() { isOutdated = true }
 
@@ -105,6 +113,7 @@ struct TopologyPublisher: Sendable {
             shown = Self.members(of: peers)
             let takers = peers.filter { !$0.isGone }.compactMap(\.record)
                 .filter { $0.lifecycle == .up && $0.isLiving && !$0.isWitness }
+            storageBytes = storageBytes(of: peers)
             let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
             clients.update(endpoints: endpoints, secured: takers.compactMap(\.securedClient).sorted(), now: now)
         }
@@ -126,12 +135,23 @@ struct TopologyPublisher: Sendable {
             lacksQuorum: lacksQuorum,
             seesQuorum: seesQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,
+            capacityBytes: storageBytes / UInt64(max(1, ring.ownerCount)),
             cacheAside: cacheAside,
             sessions: sessions
         )
         isOutdated = false
         publishAt = now.instant.advanced(byMilliseconds: Self.intervalMilliseconds)
         return topology
+    }
+
+    private func storageBytes(of peers: PeerTable) -> UInt64 {
+        var sum: UInt64 = 0
+        for index in peers.indices where index > 0 && !peers[index].isGone {
+            guard let record = peers[index].record, record.isLiving, !record.isWitness else { continue }
+            let disk = index == PeerTable.ownIndex ? diskBytes : peers[index].report.diskTier?.sizeBytes ?? 0
+            sum &+= record.memoryBytes &+ UInt64(clamping: disk)
+        }
+        return sum
     }
 
     private static func members(of peers: PeerTable) -> [Topology.Peer] {

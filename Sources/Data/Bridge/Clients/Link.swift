@@ -22,6 +22,7 @@ final class Link {
     /// Whether a request was sent after the last `version`.
     private var needsBarrier = false
     private var isMuted = false
+    private var hasTimedOut = false
     /// The bytes of the current reply that are still to come.
     private var remainingBytes = 0
     /// When the server last sent something, or the link stopped being idle.
@@ -40,7 +41,7 @@ final class Link {
     /// Whether every request is known to have ended.
     var isIdle: Bool { !needsBarrier && versions.isEmpty && remainingBytes == 0 }
     var isCongested: Bool { server.connection.isCongested || versions.count >= Limits.pipelineDepth }
-    var hasEnded: Bool { server.connection.ending != nil }
+    var hasEnded: Bool { server.connection.ending != nil || hasTimedOut }
 
     func forward(_ request: Bytes, isVersion: Bool) {
         noteSend()
@@ -74,7 +75,7 @@ final class Link {
             lastProgress = context.now.instant
             return
         }
-        if context.hasElapsed(Limits.reply, since: lastProgress), !versions.isEmpty { server.connection.close() }
+        if context.hasElapsed(Limits.reply, since: lastProgress), !versions.isEmpty { hasTimedOut = true }
         if context.hasElapsed(Limits.probe, since: lastProgress), versions.isEmpty {
             // The deadline must not have passed already if the bridge itself was paused.
             lastProgress = context.now.instant
@@ -83,7 +84,7 @@ final class Link {
     }
 
     func release() {
-        if isIdle { upstream.giveBack(server) } else { server.close() }
+        if isIdle { upstream.giveBack(server) } else { upstream.abandon(server, hasMoves: false) }
     }
 
     /// Passes on the replies that have arrived. Values are streamed.

@@ -42,7 +42,7 @@ final class Session {
         self.bridge = bridge
         context = bridge.context
         parser = RequestParser(itemBytesMax: context.configuration.itemBytesMax, keysLineBytesMax: Limits.keysLineBytes)
-        login = ClientLogin(context.configuration.users, now: context.now.instant)
+        login = ClientLogin(context.configuration, now: context.now.instant)
         lastActive = context.now.instant
         client.onEvent = { [self] in
             lastActive = context.now.instant
@@ -57,8 +57,15 @@ final class Session {
 
     func enterPhase(changesTarget: Bool) {
         batch = nil
-        guard changesTarget else { return }
-        if !isDrained { state = .ending }
+        if changesTarget { releaseLink() }
+    }
+
+    /// The client learns of lost replies as it would without a bridge.
+    private func releaseLink() {
+        if !isDrained, state != .ending {
+            context.counts.targetFailures += 1
+            state = .ending
+        }
         link.take()?.release()
     }
 
@@ -85,14 +92,7 @@ final class Session {
         isScheduled = false
         guard state != .closed else { return }
         link?.relay(to: client)
-        if link?.hasEnded == true {
-            // The client learns of lost replies as it would without a bridge.
-            if !isDrained, state != .ending {
-                context.counts.targetFailures += 1
-                state = .ending
-            }
-            link.take()?.release()
-        }
+        if link?.hasEnded == true { releaseLink() }
         readRequests()
         if state == .ending { closeIfDone() }
     }
@@ -213,7 +213,7 @@ final class Session {
         case .watch: refuse(.watchNotAllowed)
         case .shutdown: refuse(.shutdownNotEnabled)
         case .mechanisms, .authenticate:
-            if context.configuration.users == nil { refuse(.unknownCommand) } else { readBinaryLogin(request, bytes) }
+            if context.configuration.takesLogins { readBinaryLogin(request, bytes) } else { refuse(.unknownCommand) }
         default: openLink().forward(bytes, isVersion: request.command == .version)
         }
     }
@@ -280,6 +280,9 @@ final class Session {
         case (.offered(let credential), _):
             login = .done(credential)
             return nil
+        case (.optional, _):
+            login = .done(nil)
+            return nil
         case (_, .version(let count)):
             reply { ResponseWriter.status(.version, to: &$0) }
             return .consumed(count)
@@ -303,6 +306,10 @@ final class Session {
     }
 
     private func check(_ name: String, _ password: [UInt8], _ style: ReplyStyle) {
+        if context.configuration.users == nil {
+            let isOwn = context.configuration.logins[.old]?.matches(name, password) == true
+            return isOwn ? acceptLogin(nil, style) : refuseLogin(style)
+        }
         login = .checking(style)
         context.host.check(LoginAttempt(id: id, address: client.address?.address, name: name, password: password))
     }
@@ -312,6 +319,10 @@ final class Session {
         wake()
         // The users file may have changed during the check.
         guard let credential, context.configuration.users?.admits(credential) == true else { return refuseLogin(style) }
+        acceptLogin(credential, style)
+    }
+
+    private func acceptLogin(_ credential: Credential?, _ style: ReplyStyle) {
         login = .done(credential)
         if style.language == .binary {
             reply { BinaryResponse.text(style, "Authenticated", to: &$0) }
@@ -329,6 +340,7 @@ final class Session {
 
     private func refuseLogin(_ style: ReplyStyle) {
         context.counts.refusedLogins += 1
+        if context.configuration.users == nil { context.lastUnknownLogin = context.now.instant }
         login = .needed(since: context.now.instant)
         refuse(Refusal(.authenticationFailure, style: style))
     }

@@ -36,6 +36,11 @@ package struct BridgeStatus: Sendable {
     /// Nil if the old server does not list them.
     package let directClients: [String]?
     package let itemsLeft: Int?
+    /// See `LimitWatch`.
+    package let oldBytes: Int?
+    package let hengeBytes: Int?
+    package let hasGoneBack: Bool
+    package let abandonedConnections: Int
     package let movesPerSecond: Double
     package let sourceHitShare: Double?
     package let availableSides: [Side]
@@ -43,6 +48,9 @@ package struct BridgeStatus: Sendable {
     package private(set) var problems: [String] = []
     private let hasShortConnections: Bool
     private let coversMinute: Bool
+    private let isHengeSick: Bool
+    private let isHengeTooSmall: Bool
+    private let hasLostItems: Bool
 
     package init(_ bridge: BridgeCore) {
         let context = bridge.context
@@ -59,11 +67,29 @@ package struct BridgeStatus: Sendable {
         isReady = bridge.acceptsClients && bridge.target.problem == nil
         hasShortConnections = isRecent(bridge.watch.lastDirectConnection)
         coversMinute = bridge.progress.isComplete
+        (oldBytes, hengeBytes) = (bridge.limits.oldBytes, bridge.limits.hengeBytes)
+        hasGoneBack = bridge.state.hasGoneBack == true
+        abandonedConnections = bridge.henge.abandoned.count
+        let awaitsWrites = bridge.mover?.awaitsAbandonedWrites ?? (phase == .old && bridge.henge.abandoned.mayWrite)
+        isHengeSick = bridge.henge.problem != nil || bridge.limits.lacksQuorum || awaitsWrites
+        let shortfall = phase == .old && !hasGoneBack ? bridge.limits.hengeShortfall : nil
+        let losses = bridge.mover.map { Self.losses(of: $0, at: bridge.target.side) } ?? []
+        (isHengeTooSmall, hasLostItems) = (shortfall != nil, !losses.isEmpty)
 
         for upstream in phase == .henge ? [bridge.henge] : [bridge.old, bridge.henge] {
             if let problem = upstream.problem { problems.append("\(upstream.side.title) is unavailable: \(problem)") }
         }
-        if !bridge.acceptsClients {
+        if bridge.limits.lacksQuorum, bridge.henge.problem == nil {
+            problems.append("Henge has no quorum, or its gateway reaches no node; see 'henge status'")
+        }
+        if awaitsWrites, phase != .old {
+            problems.append("Henge has not ended the requests that the bridge gave up, so no key moves and writes fail")
+        }
+        problems += [bridge.limits.bridgeShortfall, shortfall].compactMap { $0 } + losses
+        if isRecent(context.lastUnknownLogin) {
+            problems.append("a client's login is not that of --old-login-file; pass --users-file for other users")
+        }
+        if bridge.lacksCrashFlush {
             problems.append("clients are refused until the old server accepts the flush of --flush-after-crash")
         }
         if bridge.mover?.isOverdue == true { problems.append("a move is overdue, so writes fail") }
@@ -74,9 +100,29 @@ package struct BridgeStatus: Sendable {
         }
     }
 
+    private static func losses(of mover: Mover, at target: Side) -> [String] {
+        var losses: [String] = []
+        if mover.oversizedCount > 0 {
+            let count = Readable.count(mover.oversizedCount)
+            losses.append("items that are too large for \(target.title) are lost, \(count) so far; raise its limit")
+        }
+        if case let percent = mover.sample.lostPercent, percent > 0 {
+            losses.append(
+                "Henge has evicted or flushed about \(percent)% of the moved items; see 'henge memory' before you move more"
+            )
+        }
+        return losses
+    }
+
     package var advice: String {
         switch phase {
+        case .old where hasGoneBack:
+            "the bridge has gone back; point the applications at the pool, or run 'henge flush' and switch again"
         case .old: adviceBeforeSwitch
+        case .toHenge where isHengeSick, .henge where isHengeSick:
+            "repair Henge, or run 'henge bridge back' to serve from the old server"
+        case .toOld where isHengeSick:
+            "writes fail until Henge is repaired; to give up its items instead, run 'henge bridge finish'"
         case .toHenge, .toOld:
             adviceWhileMoving
                 + (hasShortConnections ? "; check that only monitors still connect to the old server" : "")
@@ -86,7 +132,10 @@ package struct BridgeStatus: Sendable {
     }
 
     private var adviceBeforeSwitch: String {
-        guard availableSides == Side.allCases else { return "make both sides available before you switch" }
+        guard availableSides == Side.allCases, !isHengeSick else {
+            return "make both sides available before you switch"
+        }
+        if isHengeTooSmall { return "make room in Henge before you switch, or accept the loss with --allow-loss" }
         guard let directClients else {
             return
                 "the old server does not list its clients; once all use the bridge, run 'henge bridge switch --force'"
@@ -96,12 +145,15 @@ package struct BridgeStatus: Sendable {
                 "point these direct clients at the bridge before you switch: \(DirectClientWatch.summary(directClients))"
         }
         return hasShortConnections
-            ? "another client has just connected to the old server; once all use the bridge, run 'henge bridge switch'"
+            ? "another client has just connected to the old server; once all use the bridge, run 'henge bridge switch', "
+                + "with --allow-short-connections if that is a health check"
             : "no client goes direct; run 'henge bridge switch' to move to Henge"
     }
 
     private var adviceWhileMoving: String {
-        if itemsLeft == 0 { return "every item has moved; run 'henge bridge finish'" }
+        if itemsLeft == 0 {
+            return (hasLostItems ? "no item is left to move" : "every item has moved") + "; run 'henge bridge finish'"
+        }
         guard coversMinute, let sourceHitShare, sourceHitShare < Self.cheapShare else {
             return "wait for more keys to move, or read those from 'henge bridge keys'; then run 'henge bridge finish'"
         }

@@ -11,7 +11,8 @@ struct EmptinessCheck {
 
     let henge: Upstream
     let context: BridgeContext
-    let phaseStartUnixMilliseconds: UInt64
+    /// Since when this bridge has put nothing into Henge.
+    let idleSinceUnixMilliseconds: UInt64
     /// Gets nil if the switch may proceed.
     let completion: (BridgeError?) -> Void
 
@@ -43,7 +44,7 @@ struct EmptinessCheck {
 
     private func readMarker() {
         henge.send(.fetch(Self.markerKey)) { reply in
-            if case .item(let marker) = reply, let time = marker.value.decimal, time >= phaseStartUnixMilliseconds {
+            if case .item(let marker) = reply, let time = marker.value.decimal, time >= idleSinceUnixMilliseconds {
                 return completion(nil)
             }
             let text = """

@@ -17,11 +17,11 @@ package enum Phase: String, CaseIterable, Codable, Sendable {
     package var source: Side? { self == .toHenge ? .old : self == .toOld ? .henge : nil }
 
     /// Nil if the step makes no sense. A repeated step changes nothing.
-    func after(_ step: PhaseRequest.Step) -> Phase? {
+    func after(_ step: PhaseRequest.Step, hasGoneBack: Bool) -> Phase? {
         switch (step, self) {
         case (.switch, .henge), (.finish, .toHenge), (.finish, .henge): .henge
         case (.switch, _): .toHenge
-        case (_, .old): nil
+        case (_, .old): hasGoneBack ? .old : nil
         case (.back, _): .toOld
         case (.finish, .toOld): .old
         }
@@ -37,6 +37,10 @@ package struct PhaseRequest: Sendable {
     let step: Step
     /// Do not check for direct clients.
     package var isForced = false
+    /// Check only for the direct clients that stay connected.
+    package var allowsShortConnections = false
+    /// Do not check that Henge can hold the old server's items.
+    package var allowsLoss = false
     /// Replaces the hosts that do not count as direct clients.
     package var ignoredHosts: [IPAddress]?
     /// Do not check that Henge is empty.
@@ -53,4 +57,6 @@ package struct SavedState: Codable, Sendable {
     /// When the phase began.
     var unixMilliseconds: UInt64
     var ignoredHosts: [String]
+    /// True in the phase `old` after `back` and `finish`; otherwise nil. Release 0.5 ignores it.
+    var hasGoneBack: Bool?
 }

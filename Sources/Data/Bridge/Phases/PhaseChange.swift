@@ -2,9 +2,11 @@ import ClusterCore
 
 /// One change of phase, from its safety checks to its completion.
 ///
-///     switch   probe both sides ─▶ rule out direct clients ─▶ from `old`: check that Henge is empty ─┐
-///     back     probe the old server ─▶ from `henge`: flush it ───────────────────────────────────────┼─▶ drain ─▶ save
-///     finish   ──────────────────────────────────────────────────────────────────────────────────────┘
+///     switch   probe both sides ─▶ tell them apart ─▶ compare their limits ─┐
+///              ┌────────────────────────────────────────────────────────────┘
+///              └▶ rule out direct clients ─▶ from `old`: check that Henge is empty ─┐
+///     back     probe the old server ─▶ from `henge`: flush it ──────────────────────┼─▶ drain ─▶ save
+///     finish   ─────────────────────────────────────────────────────────────────────┘
 final class PhaseChange {
     private enum Stage {
         /// A reply is due.
@@ -18,6 +20,9 @@ final class PhaseChange {
 
     /// A key that nobody stores.
     private static let absentKey = Array("henge-bridge.probe".utf8)
+    /// A key that is in Henge for the moment of a check.
+    private static let echoKey = Array("henge-bridge.echo".utf8)
+    private static let echoSeconds = 10
 
     private unowned let bridge: BridgeCore
     private let context: BridgeContext
@@ -48,14 +53,7 @@ final class PhaseChange {
             if request.step == .back { return emptyOldServer() }
             // Henge answers a user without the right to write with NOT_STORED, which a move would take for success.
             let remedy = "see 'henge status', and give the bridge's user all rights"
-            require(.testPresence(Self.absentKey), at: bridge.henge, to: "write to", remedy) {
-                [self] in
-                if request.isForced || !context.rules.refusesDirectClients {
-                    checkHenge()
-                } else {
-                    survey(quietSince: nil)
-                }
-            }
+            require(.testPresence(Self.absentKey), at: bridge.henge, to: "write to", remedy, then: tellSidesApart)
         }
     }
 
@@ -83,9 +81,49 @@ final class PhaseChange {
             guard !isOver else { return }
             switch reply {
             case .absent, .done: proceed()
+            case _ where upstream.identity.verdict == .foreign: refuse(.notHenge, HengeIdentity.refusal)
             default: refuse(.unavailable, "cannot \(action) \(upstream.side.title) (\(reply.problem)); \(remedy)")
             }
         }
+    }
+
+    /// `--old` may lead to Henge too, by another node or through a proxy. A move would then delete its item.
+    private func tellSidesApart() {
+        Array("1".utf8).withUnsafeBytes { value in
+            let add = OwnRequest.add(Self.echoKey, Reply.Item(value: value), exptime: Self.echoSeconds)
+            bridge.henge.send(add) { [self] added in
+                guard !isOver else { return }
+                switch added {
+                case .done, .exists: bridge.old.send(.fetch(Self.echoKey), then: judgeEcho)
+                default: refuse(.unavailable, "cannot write to Henge (\(added.problem)); try again")
+                }
+            }
+        }
+    }
+
+    private func judgeEcho(_ reply: Reply) {
+        let refusal: BridgeError? =
+            switch reply {
+            case .absent: nil
+            case .item: BridgeError(.notHenge, "--old and --henge lead to the same cache; correct one of them")
+            default: BridgeError(.unavailable, "cannot read from the old server (\(reply.problem)); try again")
+            }
+        require(.delete(Self.echoKey), at: bridge.henge, to: "write to", "try again") { [self] in
+            if let refusal { end(refusal) } else { compareLimits() }
+        }
+    }
+
+    private func compareLimits() {
+        if request.allowsLoss { return checkClients() }
+        bridge.limits.check { [self] shortfall in
+            guard !isOver else { return }
+            guard let shortfall else { return checkClients() }
+            refuse(.tooSmall, "\(shortfall), or pass --allow-loss")
+        }
+    }
+
+    private func checkClients() {
+        if request.isForced || !context.rules.refusesDirectClients { checkHenge() } else { survey(quietSince: nil) }
     }
 
     /// - Parameter earlier: the result of this change's previous survey.
@@ -108,7 +146,9 @@ final class PhaseChange {
                     \(DirectClientWatch.summary(clients)); point them at the bridge, or name monitors with --ignore
                     """
                 )
-            } else if context.hasElapsed(Limits.watch, since: quietSince) || !context.rules.countsShortConnections {
+            } else if context.hasElapsed(Limits.watch, since: quietSince) || request.allowsShortConnections
+                || !context.rules.countsShortConnections
+            {
                 checkHenge()
             } else if earlier == nil || earlier == quietSince {
                 stage = .watching(quietSince: quietSince, lastSurvey: context.now.instant)
@@ -117,7 +157,7 @@ final class PhaseChange {
                     .directClients,
                     """
                     direct clients still make short connections to the old server, which would cause stale values; \
-                    point them at the bridge, or pass --force if they are only monitors
+                    point them at the bridge, or pass --allow-short-connections if they are only health checks
                     """
                 )
             }
@@ -125,9 +165,12 @@ final class PhaseChange {
     }
 
     private func checkHenge() {
+        guard !bridge.henge.abandoned.mayWrite else {
+            return refuse(.drain, "Henge has not ended the requests that the bridge gave up earlier; try again")
+        }
         guard bridge.state.phase == .old, !request.allowsItems, context.rules.requiresEmptyHenge else { return drain() }
-        let since = bridge.state.unixMilliseconds
-        EmptinessCheck(henge: bridge.henge, context: context, phaseStartUnixMilliseconds: since) { [self] error in
+        let since = max(bridge.state.unixMilliseconds, bridge.henge.abandoned.endUnixMilliseconds)
+        EmptinessCheck(henge: bridge.henge, context: context, idleSinceUnixMilliseconds: since) { [self] error in
             guard !isOver else { return }
             if let error { end(error) } else { drain() }
         }.run()
@@ -159,11 +202,15 @@ final class PhaseChange {
         let isLate = context.hasElapsed(Limits.drain, since: since)
         // `finish` is the way out when the source is dead, so it must not depend on the source.
         if isLate, request.step == .finish { bridge.mover?.source.failRequests("it does not reply") }
-        if (busy.isEmpty && bridge.mover?.isIdle != false) || !context.rules.drainsBeforeChange {
+        // `back` is the way out when Henge is sick. Its unanswered connections are abandoned.
+        let abandonsHenge = isLate && request.step == .back
+        if abandonsHenge { bridge.mover?.stop() }
+        if ((busy.isEmpty || abandonsHenge) && bridge.mover?.isIdle != false) || !context.rules.drainsBeforeChange {
             let state = SavedState(
                 phase: next,
                 unixMilliseconds: context.now.unixMilliseconds,
-                ignoredHosts: ignoredHosts
+                ignoredHosts: ignoredHosts,
+                hasGoneBack: next == .old ? true : nil
             )
             do {
                 try bridge.enter(state)
@@ -171,6 +218,9 @@ final class PhaseChange {
             } catch {
                 end(error)
             }
+        } else if abandonsHenge {
+            guard context.hasElapsed(2 * Limits.drain, since: since) else { return }
+            refuse(.drain, "the old server did not end the moves in progress; check it and try again")
         } else if isLate {
             let work = busy.first?.client.address.map { "the requests of client \($0)" } ?? "the moves in progress"
             refuse(.drain, "\(work) did not end within \(Limits.drain) ms; check both sides and try again")
@@ -181,6 +231,7 @@ final class PhaseChange {
 
     private func end(_ error: BridgeError?) {
         stage = .over
+        bridge.mover?.resume()
         if error != nil { context.counts.refusedSteps += 1 }
         completion(error)
     }

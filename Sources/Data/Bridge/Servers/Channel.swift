@@ -5,14 +5,21 @@ import DequeModule
 final class Channel {
     private let context: BridgeContext
     private let connect: () -> ServerConnection
+    /// Takes a connection on which writes are unanswered.
+    private let abandon: (ServerConnection) -> Void
     private var server: ServerConnection?
-    private var waiting: Deque<(Reply) -> Void> = []
+    private var waiting: Deque<(isWrite: Bool, handle: (Reply) -> Void)> = []
     /// Nil while no reply is due.
     private var silentSince: Instant?
 
-    init(_ context: BridgeContext, connect: @escaping () -> ServerConnection) {
+    init(
+        _ context: BridgeContext,
+        connect: @escaping () -> ServerConnection,
+        abandon: @escaping (ServerConnection) -> Void
+    ) {
         self.context = context
         self.connect = connect
+        self.abandon = abandon
     }
 
     var isCongested: Bool { server?.connection.isCongested ?? false }
@@ -27,7 +34,7 @@ final class Channel {
             server?.onEvent = { self.readReplies() }
         }
         server?.send(request, in: dialect)
-        waiting.append(handle)
+        waiting.append((request.isWrite, handle))
         silentSince = silentSince ?? context.now.instant
     }
 
@@ -37,10 +44,12 @@ final class Channel {
 
     /// Closes the connection and fails its requests.
     func fail(_ reason: String) {
-        server.take()?.close()
+        if let server = server.take() {
+            if waiting.contains(where: \.isWrite) { abandon(server) } else { server.close() }
+        }
         let failed = waiting
         (waiting, silentSince) = ([], nil)
-        for handle in failed { handle(.failed(reason)) }
+        for request in failed { request.handle(.failed(reason)) }
     }
 
     private func readReplies() {
@@ -49,7 +58,7 @@ final class Channel {
         var offset = 0
         while let (reply, consumed) = Reply.parse(input.part(from: offset), isBinary: server.isBinary) {
             offset += consumed
-            guard let handle = waiting.first else { return fail(reply.problem) }
+            guard let handle = waiting.first?.handle else { return fail(reply.problem) }
             switch reply {
             case .rejected(let reason): return fail(reason)
             case .row: break

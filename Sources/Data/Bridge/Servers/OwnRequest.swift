@@ -13,6 +13,8 @@ enum OwnRequest {
     case delete([UInt8])
     /// A `cas` that cannot match. Unlike a read, it fails if Henge cannot tell whether the key exists.
     case testPresence([UInt8])
+    /// The same with a value of that size, which Henge checks first. The key must be plain, and the protocol text.
+    case testSize([UInt8], bytes: Int)
     case flush
     case version
     case statistics(String)
@@ -21,11 +23,19 @@ enum OwnRequest {
     /// The longest key whose base64 form is a valid key.
     private static let encodableBytesMax = ProtocolLimits.keyBytesMax / 4 * 3
 
+    var isWrite: Bool {
+        switch self {
+        case .add, .delete, .flush: true
+        case .fetch, .testPresence, .testSize, .version, .statistics, .logIn: false
+        }
+    }
+
     /// `preferred`, or binary if only that can express the key.
     func dialect(preferring preferred: Dialect) -> Dialect {
         switch self {
         case .fetch(let key), .add(let key, _, _), .delete(let key), .testPresence(let key):
             (preferred == .meta && key.count <= Self.encodableBytesMax) || Self.isPlain(key) ? preferred : .binary
+        case .testSize: .text
         case .flush, .version, .statistics, .logIn: preferred
         }
     }
@@ -52,6 +62,9 @@ enum OwnRequest {
             buffer.append(item.value)
         case .delete(let key): line(key, plain: ("delete ", ""), encoded: ("md ", " b"))
         case .testPresence(let key): line(key, plain: ("cas ", " 0 0 0 0\r\n"), encoded: ("ms ", " 0 b C0\r\n"))
+        case .testSize(let key, let bytes):
+            buffer.append("cas \(String(decoding: key, as: UTF8.self)) 0 0 \(bytes) 0\r\n")
+            buffer.append([UInt8](repeating: 0, count: bytes))
         case .flush: buffer.append("flush_all")
         case .version: buffer.append("version")
         case .statistics(let group): buffer.append(group.isEmpty ? "stats" : "stats " + group)
@@ -89,6 +102,7 @@ enum OwnRequest {
             buffer.append(item.value)
         case .delete(let key): front(.delete, key)
         case .testPresence(let key): front(.set, key, extras: [0, 0], unique: .max)
+        case .testSize: preconditionFailure("a size is tested in the text protocol")
         case .flush: front(.flush)
         case .version: front(.version)
         case .statistics(let group): front(.stat, Array(group.utf8))

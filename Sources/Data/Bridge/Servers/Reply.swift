@@ -1,3 +1,4 @@
+import ClusterCore
 import MemcacheProtocol
 
 /// The reply to one of the bridge's own requests, in any protocol.
@@ -10,6 +11,9 @@ enum Reply {
         var secondsLeft: Int?
         /// Whether it is stale or being recomputed: the meta flags `X`, `W` and `Z`.
         var isMarked = false
+
+        /// Tells items apart by their values and flags.
+        var digest: UInt64 { KeyHash.hash(value) ^ UInt64(flags) }
     }
 
     case item(Item)

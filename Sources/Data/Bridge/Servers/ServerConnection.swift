@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// A connection to one side. It logs in first, and hides the reply to that from its owner.
+/// A connection to one side. It first logs in and checks the server's identity, and hides those replies from its owner.
 final class ServerConnection {
     let connection = Connection()
     let isBinary: Bool
@@ -8,8 +8,11 @@ final class ServerConnection {
     private(set) var isLoggedIn = true
     private let ledger: ConnectionLedger
     private var isSettled = false
+    /// Nil if no answer to it is due.
+    private var check: HengeIdentity.Check?
 
-    init(to side: Side, isBinary: Bool, ledger: ConnectionLedger, context: BridgeContext) {
+    /// - Parameter identity: nil if the server is not to be checked.
+    init(to side: Side, isBinary: Bool, identity: HengeIdentity?, ledger: ConnectionLedger, context: BridgeContext) {
         self.isBinary = isBinary
         self.ledger = ledger
         connection.onEvent = { self.handleEvent() }
@@ -19,10 +22,14 @@ final class ServerConnection {
             isLoggedIn = false
             send(.logIn(login))
         }
+        if let identity {
+            check = HengeIdentity.Check(identity)
+            send(HengeIdentity.request)
+        }
     }
 
     /// The replies that have arrived.
-    var input: Bytes { isLoggedIn ? connection.input.bytes : Bytes(start: nil, count: 0) }
+    var input: Bytes { isLoggedIn && check == nil ? connection.input.bytes : Bytes(start: nil, count: 0) }
 
     func send(_ request: OwnRequest, in dialect: Dialect = .meta) {
         connection.write { request.append(in: isBinary ? .binary : dialect, to: &$0) }
@@ -45,7 +52,19 @@ final class ServerConnection {
                 connection.close("the login was refused (\(reply.problem)); check the login file")
             }
         }
+        if isLoggedIn { continueCheck() }
         onEvent?()
+    }
+
+    private func continueCheck() {
+        while check != nil, let (reply, consumed) = Reply.parse(connection.input.bytes, isBinary: isBinary) {
+            switch check?.take(reply) {
+            case .continues: break
+            case .passed, nil: check = nil
+            case .failed(let reason): return connection.close(reason)
+            }
+            connection.consume(consumed)
+        }
     }
 
     private func settle() {

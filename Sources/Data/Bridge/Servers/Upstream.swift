@@ -5,6 +5,9 @@ final class Upstream {
     let side: Side
     let dialect: Dialect
     let ledger: ConnectionLedger
+    /// Both stay as they begin for the old server.
+    let identity = HengeIdentity()
+    let abandoned: AbandonedConnections
     /// Why the last probe failed.
     private(set) var problem: String?
     private let context: BridgeContext
@@ -21,14 +24,25 @@ final class Upstream {
         self.context = context
         dialect = side == .old ? context.configuration.oldDialect : .meta
         ledger = ConnectionLedger(context)
+        abandoned = AbandonedConnections(context)
     }
 
-    func connect(isBinary: Bool) -> ServerConnection {
-        ServerConnection(to: side, isBinary: isBinary, ledger: ledger, context: context)
+    func connect(isBinary: Bool, identity: HengeIdentity? = nil) -> ServerConnection {
+        ServerConnection(to: side, isBinary: isBinary, identity: identity, ledger: ledger, context: context)
+    }
+
+    /// Gives up a connection on which requests are unanswered.
+    func abandon(_ server: ServerConnection, hasMoves: Bool) {
+        if side == .henge { abandoned.add(server, hasMoves: hasMoves) } else { server.close() }
     }
 
     private func makeChannel(isBinary: Bool) -> Channel {
-        Channel(context) { [unowned self] in connect(isBinary: isBinary) }
+        let identity = side == .henge && !isBinary ? identity : nil
+        return Channel(
+            context,
+            connect: { [unowned self] in connect(isBinary: isBinary, identity: identity) },
+            abandon: { [unowned self] in abandon($0, hasMoves: true) }
+        )
     }
 
     // MARK: - The bridge's own requests

@@ -29,6 +29,7 @@ struct GatewayRoutes {
     private var cacheAside = CacheAsideSettings()
     private var sessions = SessionPrefixes.empty
     private var failoverMillisecondsMax: UInt64?
+    private var capacityBytes: UInt64 = 0
 
     init(nodeGeneration: NodeGeneration, name: String, zone: String, clients: Topology.Clients) {
         own = Topology.Peer(
@@ -44,7 +45,7 @@ struct GatewayRoutes {
     mutating func apply(_ update: TopologyUpdate) {
         if update.nodes != nodes || update.ownerCount != ownerCount { changedSlices = nil }
         (nodes, clusterVersion, cacheAside) = (update.nodes, update.clusterVersion, update.cacheAside)
-        sessions = update.sessions
+        (sessions, capacityBytes) = (update.sessions, update.capacityBytes)
         failoverMillisecondsMax = update.failoverMillisecondsMax.map(UInt64.init)
         if ownerCount != update.ownerCount {
             ownerCount = update.ownerCount
@@ -90,6 +91,7 @@ struct GatewayRoutes {
             isCutOff: isCutOff,
             lacksQuorum: lacksQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,
+            capacityBytes: capacityBytes,
             cacheAside: cacheAside,
             sessions: sessions
         )

@@ -105,9 +105,11 @@ struct StatisticsReporter {
                 writer.end(to: &$0)
             }
         case .cluster:
-            let facts = source?.facts() ?? ProcessFacts()
+            let (facts, topology) = (source?.facts() ?? ProcessFacts(), router.topology)
             session.write {
                 for (name, value) in facts.cluster { writer.stat(name, value, to: &$0) }
+                writer.stat("has_quorum", topology.lacksQuorum || topology.isCutOff ? 0 : 1, to: &$0)
+                writer.stat("capacity_bytes", topology.capacityBytes, to: &$0)
                 writer.end(to: &$0)
             }
         case .reset:
