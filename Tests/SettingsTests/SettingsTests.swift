@@ -119,7 +119,8 @@ private func expectOthers(_ settings: NodeSettings) {
                 windowMilliseconds: 60_000,
                 holdOffMilliseconds: 2000,
                 exceptions: ["lock:"],
-                observed: ["*"]
+                observed: ["*"],
+                noWaitPrefixes: ["page:"]
             )
     )
     #expect(settings.openMissesMax == 2000 && !settings.quarantines)
