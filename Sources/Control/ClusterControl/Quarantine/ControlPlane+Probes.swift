@@ -25,31 +25,13 @@ extension ControlPlane {
         let now = call.now.instant
         guard peers.health.nextDeadline <= now || replication.summary.disk != DiskEvidence() else { return }
         if peers.health.beginReview(now: now) {
-            chooseProbeTargets(now)
+            peers.chooseProbeTargets(mayProbe: supportsQuarantine && log.isVoter, now: now)
             reportHealth(&call)
             if !localLog.isBeingReplaced { judgeQuarantine(&call) }
             advanceHeldDrops(&call)
             if drains.isAnyRunning { drains.block(sickMembers(now: now)) }
         }
         for node in peers.health.prober.advance(to: now) { sendHealthProbe(to: node, &call) }
-    }
-
-    private mutating func chooseProbeTargets(_ now: Instant) {
-        let quarantined = quarantinedNodes
-        var members: [NodeID] = []
-        if supportsQuarantine, log.isVoter {
-            for (index, record) in presentMembers where index != PeerTable.ownIndex {
-                if !quarantined.contains(record.id),
-                    record.lifecycle == .joining || peers[index].isStopping || peers.isRelayed(index)
-                {
-                    peers.health.prober.forget(record.id)
-                } else if peers[index].isControlConnected || record.isLiving {
-                    members.insert(record.id, at: record.isLiving ? 0 : members.count)
-                }
-            }
-        }
-        let suspects = peers.health.board.suspects
-        peers.health.prober.choose(suspects: suspects, quarantined: quarantined, among: members, now: now)
     }
 
     private mutating func reportHealth(_ call: inout ControlCall) {
