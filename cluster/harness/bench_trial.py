@@ -13,7 +13,7 @@ from .bench_context import Bench
 from .bench_figures import Figure
 from .bench_servers import Henge
 from .checker import Checker
-from .cluster_watch import FENCED, ClusterWatch, quarantines
+from .cluster_watch import FENCED, ClusterWatch, outage_flushes, quarantines
 from .full_cache import MIXED, Census, FullCache, Survival, Values
 from .generator import Generator
 from .memory_watch import MIB, OVERHEAD_BYTES, MemoryWatch
@@ -43,6 +43,7 @@ class Observation:
     cluster: ClusterWatch
     light: Pace
     quarantined: int = 0
+    flushed: int = 0
 
     def figures(self, *, planned: bool = False, paused: str | None = None, failure: bool = False) -> list[Figure]:
         """A node that `paused` alone may be fenced. After that or another `failure`, requests may have to wait."""
@@ -54,6 +55,7 @@ class Observation:
             Figure("peak resident memory over --memory, MiB", over, at_most=OVERHEAD_BYTES // MIB),
             Figure(f"{'other ' if paused else ''}nodes fenced", self.cluster.increase(FENCED, but=paused), at_most=0),
             Figure("nodes quarantined", self.quarantined, at_most=0),
+            Figure("flushes after an outage", self.flushed, at_most=0),
             Figure("changes of the voters", self.cluster.voter_changes(), at_most=vote_changes),
             Figure("time with under-replicated slices, s", self.cluster.short_seconds(), 1),
             Figure("light client: slowest request, ms", self.light.figures["longest"], at_most=slowest),
@@ -112,6 +114,7 @@ class Trial:
             yield observation
             self.settle()
         observation.quarantined = len(quarantines(self.cluster))
+        observation.flushed = len(outage_flushes(self.cluster))
         if checked.broken:
             raise checked.broken[0]
         load.sweep(self._checker, self.cluster.clients(), CHECKED_KEYS)
