@@ -1,4 +1,5 @@
 import EvictionLoads
+import TestSupport
 import Testing
 
 @Suite struct EvictionLoadTests {
@@ -10,13 +11,13 @@ import Testing
         (33, 1.00, 0.0), (34, 0.97, 1.0), (35, 0.82, 0.0), (39, 0.85, 1.0),
     ]
 
-    @Test(arguments: records)
+    @Test(.slow, arguments: records)
     func `a generated load fares no worse than it did`(seed: UInt64, ratio: Double, excessLoss: Double) {
         let result = Comparison(seed: seed)
         #expect(result.ratio < ratio + 0.03 && result.excessLoss < excessLoss + 2, "\(result)")
     }
 
-    @Test(arguments: [2, 27, 39] as [UInt64])
+    @Test(.slow, arguments: [2, 27, 39] as [UInt64])
     func `a replica costs hardly any hits`(seed: UInt64) {
         let (alone, pair) = (Comparison(seed: seed), Comparison(seed: seed, hasReplica: true))
         #expect(pair.ratio < alone.ratio + 0.03 && pair.excessLoss < alone.excessLoss + 3, "\(alone)\n\(pair)")

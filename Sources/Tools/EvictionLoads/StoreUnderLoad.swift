@@ -23,7 +23,7 @@ final class StoreUnderLoad: CacheUnderLoad {
         shards = .allocate(capacity: hasReplica ? 2 : 1)
         let configuration = StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: Self.valueBytesMax)
         for index in shards.indices {
-            let shard = Shard(slices: Self.slices, configuration: configuration) { $0.load(as: UInt64.self) }
+            let shard = Shard(slices: Self.slices, configuration: configuration) { $0.loadUnaligned(as: UInt64.self) }
             shards.initializeElement(at: index, to: shard)
             shards[index].recordsAccesses = hasReplica
             shards[index].recordsEvictions = hasReplica
