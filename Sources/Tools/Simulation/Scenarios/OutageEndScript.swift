@@ -63,19 +63,14 @@ struct OutageEndScript {
     }
 
     private func readWhileServiceReturns() {
-        let (clients, end) = (
-            keys.suffix(8).map { _ in ScriptedClient(world, at: machine) }, world.time + 4_000_000_000
+        world.keepReading(
+            keys,
+            at: machine,
+            clients: min(8, keys.count),
+            milliseconds: 4000,
+            pause: 5,
+            check: expectOnlySessions
         )
-        var next = 0
-        while world.time < end, world.failures.isEmpty {
-            for client in clients where client.isIdle {
-                expectOnlySessions(in: client.wait())
-                _ = client.get(keys[next % keys.count])
-                next += 1
-            }
-            world.run(milliseconds: 5)
-        }
-        for client in clients { expectOnlySessions(in: client.wait()) }
     }
 
     private func expectOnlySessions(in reply: Answer?) {

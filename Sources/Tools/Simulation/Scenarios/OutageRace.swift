@@ -93,17 +93,7 @@ struct OutageRaceScript {
     }
 
     private func readWhileServiceReturns() {
-        let (clients, end) = ((0..<4).map { _ in ScriptedClient(world, at: machine) }, world.time + 1_500_000_000)
-        var next = 0
-        while world.time < end, world.failures.isEmpty {
-            for client in clients where client.isIdle {
-                expectNoValue(in: client.wait())
-                _ = client.get(keys[next % keys.count])
-                next += 1
-            }
-            world.run(milliseconds: 1)
-        }
-        for client in clients { expectNoValue(in: client.wait()) }
+        world.keepReading(keys, at: machine, clients: 4, milliseconds: 1500, pause: 1, check: expectNoValue)
     }
 
     private func storeAll() {
@@ -121,5 +111,31 @@ struct OutageRaceScript {
     private func expectNoValue(in reply: Answer?) {
         guard case .values(let values) = reply, let value = values.first else { return }
         world.fail("STALE: \(value.key) has its old value after a delete that failed at \(machine.name)")
+    }
+}
+
+extension World {
+    /// So many clients read the keys in turn, each again `pause` milliseconds after its reply at most.
+    func keepReading(
+        _ keys: [Int],
+        at machine: SimulatedNode,
+        clients count: Int,
+        milliseconds: UInt64,
+        pause: UInt64,
+        check: (Answer?) -> Void
+    ) {
+        let (clients, end) = (
+            (0..<count).map { _ in ScriptedClient(self, at: machine) }, time + milliseconds * 1_000_000
+        )
+        var next = 0
+        while time < end, failures.isEmpty {
+            for client in clients where client.isIdle {
+                check(client.wait())
+                _ = client.get(keys[next % keys.count])
+                next += 1
+            }
+            run(milliseconds: pause)
+        }
+        for client in clients { check(client.wait()) }
     }
 }
