@@ -764,7 +764,7 @@ package enum SettingsTable {
             group: .storage,
             roles: [.gateway],
             help: """
-                memory for copies of hot values, which a node validates on every read; 0 turns this near cache off; \
+                memory for copies of hot values, which are never stale; 0 turns this near cache off; \
                 the default is at most a quarter of the cgroup's limit
                 """
         ),
