@@ -23,11 +23,22 @@ import subprocess
 import sys
 from typing import Any, Iterator
 
-from . import bench_compression, bench_disk, bench_misses, bench_overload, bench_sizing, bench_special, memcached
-from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, SPECIAL, Case, Side, Skipped, describe
+from . import (
+    bench_compression,
+    bench_disk,
+    bench_misses,
+    bench_overload,
+    bench_pages,
+    bench_sizing,
+    bench_special,
+    memcached,
+)
+from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, PAGES, SPECIAL, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
-from .bench_servers import Pinning, Ports, Server, has_memcached, key_spaces
+from .bench_servers import HengeWithLocalReads, Pinning, Ports, Server, has_memcached, key_spaces
 from .nodes import ClusterError, size_bytes
+from .page_loads import LOADS
+from .page_systems import SETUPS
 
 SECONDS, ROUNDS = 2.0, 5
 # How long a side has its turn within a round, about. Longer ones let the machine change between the two; shorter ones
@@ -64,6 +75,7 @@ def arguments_of(bench: Bench, case: Case, server: Server) -> list[object]:
         *("--connections", CONNECTIONS, "--depth", case.depth, "--get-share", case.get_share),
         *("--keys-per-get", case.keys_per_get, "--value-size", case.value_bytes),
         *(("--keys", REFILL_KEYS, "--look-aside") if case.refills else ("--keys", keys_of(bench, case, server))),
+        *(("--zipf", case.zipf) if case.zipf else ()),
     ]
 
 
@@ -107,6 +119,7 @@ def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[st
             "henge": statistics.median(ours["generator_us"] for ours, _ in rounds),
             "peer": statistics.median(theirs["generator_us"] for _, theirs in rounds),
         },
+        "local_share": servers[0].local_share() if isinstance(servers[0], HengeWithLocalReads) else None,
         "rounds": [{"henge": ours, "peer": theirs} for ours, theirs in rounds],
     }
 
@@ -145,11 +158,12 @@ HEAD = (
 def row(result: dict[str, Any]) -> str:
     ratio, generator = result["ratio"], result["generator_us"]
     goal = f"{result['goal']:.2f}" if result["goal"] is not None else "-"
+    local = "" if result["local_share"] is None else f"; {result['local_share']:.0%} local reads"
     return (
         f"{result['case']:16} {result['henge_us']['median']:9.3f} {result['peer_us']['median']:9.3f}"
         f" {ratio['median']:6.3f} {'(%.3f..%.3f)' % (ratio['least'], ratio['greatest']):>18} {goal:>5}"
         f" {result['henge_per_second'] / 1e3:10.1f} {result['peer_per_second'] / 1e3:9.1f}"
-        f" {'%.2f / %.2f' % (generator['henge'], generator['peer']):>13}  {result['peer']}"
+        f" {'%.2f / %.2f' % (generator['henge'], generator['peer']):>13}  {result['peer']}{local}"
     )
 
 
@@ -229,7 +243,20 @@ def parse() -> argparse.Namespace:
     nodes.add_argument("--memory", metavar="SIZE", help=f"memory of each node, such as 2G ({MEMORY})")
     nodes.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
     nodes.add_argument("--encrypted", action="store_true", help="encrypt the traffic between nodes")
+    pages = parser.add_argument_group(f"the cases {', '.join(PAGES)}")
+    pages.add_argument(
+        "--round-trip",
+        type=float,
+        default=bench_pages.ROUND_TRIP_MS,
+        metavar="MS",
+        help="milliseconds added to a round trip between hosts (%(default)g)",
+    )
+    for flag, choices in (("--system", SETUPS), ("--load", LOADS)):
+        text = f"in 'pages', only this one of {', '.join(choices)}; may be given again"
+        pages.add_argument(flag, action="append", choices=choices, metavar="NAME", help=text)
     options = parser.parse_args()
+    if not 0 <= options.round_trip <= 20:
+        parser.error("--round-trip is from 0 to 20")
     options.memory = options.memory or (SMOKE_MEMORY if options.smoke else MEMORY)
     try:
         if size_bytes(options.memory) < size_bytes(SMOKE_MEMORY):
@@ -267,6 +294,9 @@ def run(options: argparse.Namespace) -> int:
         memory=options.memory,
         workers=options.workers,
         encrypted=options.encrypted,
+        round_trip_ms=options.round_trip,
+        page_systems=list(dict.fromkeys(options.system or SETUPS)),
+        page_loads=list(dict.fromkeys(options.load or LOADS)),
     )
     left_out = (OVERLOAD | DISK | bench_misses.RUN | bench_compression.RUN).keys() - SMOKE_OVERLOAD if bench.smoke else set()
     names = options.case or [name for name in NAMES if name not in left_out]
@@ -296,7 +326,7 @@ def run(options: argparse.Namespace) -> int:
         )
     for each, chosen in passes:
         run_costs(each, chosen, report)
-        others = bench_special.RUN | bench_misses.RUN | bench_compression.RUN | bench_sizing.RUN
+        others = bench_special.RUN | bench_misses.RUN | bench_compression.RUN | bench_sizing.RUN | bench_pages.RUN
         for name, run_case in (others | bench_disk.RUN | bench_overload.RUN).items():
             if name in chosen:
                 try:
@@ -322,7 +352,7 @@ def main() -> int:
     if options.list:
         for case in CASES:
             print(f"{case.name:16} {describe(case)}")
-        for name, what in (SPECIAL | DISK | OVERLOAD).items():
+        for name, what in (SPECIAL | PAGES | DISK | OVERLOAD).items():
             print(f"{name:16} {what}")
         for name, members in GROUPS.items():
             print(f"{name:16} all of {', '.join(members)}")

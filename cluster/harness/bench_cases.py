@@ -53,6 +53,8 @@ class Case:
     goal: Goal = Goal()
     # Gets of keys that are missing, each followed by a set.
     refills: bool = False
+    # The exponent of the keys' popularity; None for uniform.
+    zipf: float | None = None
 
     @property
     def unit(self) -> str:
@@ -104,7 +106,9 @@ CASES = [
     Case("workers-2", Side("henge-workers-2"), Side("memcached-threads-2"), get_share=0.9),
     Case("pool-mixed", Side("henge-3-r1"), Side("pool"), get_share=0.9),
     Case("pool-set", Side("henge-3-r1"), Side("pool"), get_share=0.0),
-    Case("pool-get-64k", Side("henge-3-r1"), Side("pool"), value_bytes=65_536, keys=2_000),
+    Case("pool-get-64k", Side("henge-3-r1"), Side("pool"), value_bytes=65_536, keys=2_000, goal=at_most(1.60)),
+    Case("pool-zipf", Side("henge-3-r1"), Side("pool"), get_share=0.9, zipf=1.0),
+    Case("pool-zipf-local", Side("henge-3-r1-local"), Side("pool"), get_share=0.9, zipf=1.0, goal=at_most(1.10)),
     Case("cluster-3-r0", Side("henge-3-r0"), Side("nutcracker"), get_share=0.9, goal=at_most(0.55)),
     Case("cluster-3-r0-16", Side("henge-3-r0"), Side("nutcracker"), get_share=0.9, depth=16, goal=Goal(0.19, 0.30)),
     Case("cluster-3-r1", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
@@ -164,8 +168,18 @@ DISK = {
     "disk-1m": "the same with values of 1 MB",
     "disk-crash": "the time until a node with a million items on disk is in sync after a crash; three nodes",
 }
+
+# Sequential requests over a delayed network, each case by a function of `bench_pages`.
+PAGES = {
+    "pages": "the cache time of a web page, through nodes and gateways; beside three memcacheds",
+    "paused-gateway": "the longest write to a key that a paused gateway holds for local reads",
+}
+
 # Names that stand for several cases.
-GROUPS = {"disk": ["disk-get-1", *DISK], "pool": ["pool-mixed", "pool-set", "pool-get-64k"]}
+GROUPS = {
+    "disk": ["disk-get-1", *DISK],
+    "pool": ["pool-mixed", "pool-set", "pool-get-64k", "pool-zipf", "pool-zipf-local"],
+}
 
 # Three nodes with one replica, each case by a function of `bench_overload`; --memory, --workers and --encrypted apply.
 OVERLOAD = {
@@ -210,6 +224,8 @@ DESCRIPTIONS = {
     "pool-mixed": "three nodes with one replica, 9 gets to 1 set; beside three memcacheds without a proxy",
     "pool-set": "the same, sets alone",
     "pool-get-64k": "the same, gets of 64 KB",
+    "pool-zipf": "the same, 9 gets to 1 set of keys drawn with Zipf 1.0",
+    "pool-zipf-local": "the same with --local-reads at the nodes",
     "cluster-3-r0": "three nodes without replicas, any node asked; beside nutcracker and three memcacheds",
     "cluster-3-r0-16": "the same, 16 in flight",
     "cluster-3-r1": "three nodes with one replica, any node asked; beside nutcracker and three memcacheds",
@@ -248,4 +264,4 @@ def describe(case: Case) -> str:
     return f"{kind}{wire}{keys}, {case.depth} in flight, {case.value_bytes} bytes{beside}"
 
 
-NAMES = [case.name for case in CASES] + list(SPECIAL) + list(DISK) + list(OVERLOAD)
+NAMES = [case.name for case in CASES] + list(SPECIAL) + list(PAGES) + list(DISK) + list(OVERLOAD)

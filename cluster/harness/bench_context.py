@@ -36,6 +36,10 @@ class Bench:
     memory: str
     workers: int
     encrypted: bool
+    # The cases in `bench_cases.PAGES`.
+    round_trip_ms: float
+    page_systems: list[str]
+    page_loads: list[str]
 
     @property
     def henge(self) -> str:

@@ -15,7 +15,7 @@ import socket
 import subprocess
 import tempfile
 import time
-from typing import Any, Callable, ContextManager, Protocol
+from typing import Any, Callable, ContextManager, Iterable, Protocol
 
 from . import cache_aside, disk, memcached, ports
 from .bench_cases import Skipped
@@ -26,6 +26,7 @@ NUTCRACKER = "/usr/sbin/nutcracker"
 CONNECTIONS_MAX = 4096
 # All keys of the generator start with it.
 CACHE_ASIDE_PREFIX = "k0000"
+LOCAL_READS, LOCAL_READS_METRIC = "--local-reads", "henge_local_reads_total"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -235,6 +236,30 @@ class ObservingHenge(Henge):
         super().__init__(program, numbers, arguments=("--cache-aside-observe", "*"), **options)
 
 
+class HengeWithLocalReads(Henge):
+    """Three nodes with one replica that answer repeated reads of each other's keys by themselves."""
+
+    name = "henge with local reads"
+
+    def __init__(self, program: str, numbers: Ports):
+        if not takes(program, LOCAL_READS):
+            raise Skipped(f"'henge serve' of {program} has no {LOCAL_READS}")
+        super().__init__(program, numbers, count=3, replicas=1, arguments=(LOCAL_READS,))
+
+    def local_share(self) -> float:
+        """The local reads since the start, as a share of all keys that clients have read."""
+        reads = sum(int(statistics(address)["cmd_get"]) for address in self.addresses)
+        return local_reads(map(self.metrics, self.clients())) / max(1, reads)
+
+
+def local_reads(metrics: Iterable[dict[str, float]]) -> float:
+    """The sum of the local reads in the metrics of nodes or gateways."""
+    try:
+        return sum(samples[LOCAL_READS_METRIC] for samples in metrics)
+    except KeyError:
+        raise ClusterError(f"a process with {LOCAL_READS} does not report {LOCAL_READS_METRIC}") from None
+
+
 class HengeWithDisk(Henge):
     """Nodes with a disk tier of `size` each, in the directory for temporary files."""
 
@@ -321,6 +346,11 @@ class Process:
                     raise ClusterError(f"{self.process.args} did not start on port {self.address[1]}") from None
                 time.sleep(0.01)
 
+    def kill(self) -> None:
+        """For memcached, which takes up to a second to act on SIGTERM."""
+        self.process.kill()
+        self.process.wait()
+
     def end(self) -> None:
         if self.process.poll() is not None:
             return
@@ -362,7 +392,7 @@ class Memcached:
 
     def __exit__(self, *_: object) -> None:
         if self._process:
-            self._process.end()
+            self._process.kill()
 
     @property
     def addresses(self) -> list[str]:
@@ -490,9 +520,9 @@ def has_memcached() -> bool:
     return os.access(memcached.PROGRAM, os.X_OK)
 
 
-def takes(program: str, option: str) -> bool:
-    """Whether `henge serve` of that build has an option."""
-    told = subprocess.run([program, "serve", "--help"], stdin=subprocess.DEVNULL, capture_output=True, text=True)
+def takes(program: str, option: str, command: str = "serve") -> bool:
+    """Whether a command of that build has an option."""
+    told = subprocess.run([program, command, "--help"], stdin=subprocess.DEVNULL, capture_output=True, text=True)
     return option in told.stdout
 
 
@@ -505,6 +535,7 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "henge-3-r1-nearest": lambda program, numbers: Henge(
         program, numbers, count=3, replicas=1, arguments=("--reads", "nearest")
     ),
+    "henge-3-r1-local": HengeWithLocalReads,
     "henge-3-r1-sealed": lambda program, numbers: Henge(program, numbers, count=3, replicas=1, sealed=True),
     "gateway-3-r0": lambda program, numbers: HengeByGateway(program, numbers, replicas=0),
     "gateway-3-r1": lambda program, numbers: HengeByGateway(program, numbers, replicas=1),

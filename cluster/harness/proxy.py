@@ -15,6 +15,7 @@ writes a JSON line a command to its input and reads a line a reply. It ends when
 
 from __future__ import annotations
 
+import ctypes
 import dataclasses
 import errno
 import fcntl
@@ -48,6 +49,7 @@ LINK_QUEUE_SECONDS = 0.01
 
 MESH, OUT = "mesh", "out"
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
+_PR_SET_TIMERSLACK = 29
 
 
 @dataclasses.dataclass(frozen=True)
@@ -86,6 +88,8 @@ class Link:
     packet_bytes: int = 1500
     # What a node can send, and what it can receive; 0 for no limit.
     bytes_per_second: float = 0.0
+    # Otherwise a delay is rounded up to whole milliseconds, which saves this process many wake-ups.
+    has_exact_delays: bool = False
 
 
 ETHERNET = Link()
@@ -203,6 +207,10 @@ class Proxy:
     def __init__(self, count: int, versions: list[int], seed: int, link: Link):
         self.forwarder = Forwarder(count, seed, link)
         self._input = b""
+        self._has_exact_delays = link.has_exact_delays
+        if link.has_exact_delays:
+            # By default the kernel may end a wait 50 microseconds late.
+            ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, ctypes.c_ulong(1))
         self.outside = namespaces.make()
         _ip(
             "link set lo up",
@@ -244,7 +252,12 @@ class Proxy:
         while True:
             due = self.forwarder.next_due
             wait = -1.0 if due is None else max(0.0, due - time.monotonic())
-            for descriptor, _ in poller.poll(wait):
+            if self._has_exact_delays:
+                # epoll counts in milliseconds, and select in microseconds.
+                ready = select.select([0, *self.devices], [], [], None if due is None else wait)[0]
+            else:
+                ready = [descriptor for descriptor, _ in poller.poll(wait)]
+            for descriptor in ready:
                 if descriptor == 0:
                     if not self._commands():
                         return

@@ -1,0 +1,66 @@
+"""The page benchmark of `cluster/bench`: its recorded pages, and that its client notices every bad value."""
+
+from __future__ import annotations
+
+import contextlib
+import unittest
+
+from harness import bench_pages, memcached, page_loads
+from harness.bench_cases import PAGES
+from harness.clients import Pymemcache
+from harness.nodes import ClusterError
+from harness.page_client import PageClient, value_of
+from harness.page_loads import Get, Set
+from harness.page_systems import SETUPS
+
+
+class PageLoadsTest(unittest.TestCase):
+    def test_every_listed_case_can_be_run_and_every_goal_names_a_load_and_a_system(self) -> None:
+        self.assertEqual(list(bench_pages.RUN), list(PAGES))
+        for load, system in bench_pages.GOALS:
+            self.assertIn(load, page_loads.LOADS)
+            self.assertIn(system, SETUPS)
+
+    def test_a_recorded_page_stores_only_the_keys_whose_first_read_hits(self) -> None:
+        load = page_loads.recorded("p", "get a=5 b\nset b=7\nget b=7\n", 1)
+        self.assertEqual((load.stored, load.familiar), ({"p:a": 5}, ["p:a", "p:b"]))
+
+    def test_a_malformed_line_is_refused(self) -> None:
+        for line in ("get", "get a=x", "set a", "delete a b", "incr a"):
+            self.assertRaises(ValueError, page_loads.recorded, "p", line, 1)
+
+    def test_a_value_of_any_size_differs_from_its_previous_version(self) -> None:
+        for size in (1, 2, 3, 300):
+            for version in range(60):
+                self.assertEqual(len(value_of("k", version, size)), size)
+                self.assertNotEqual(value_of("k", version, size), value_of("k", version + 1, size))
+
+
+class PageClientTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.address = self.enterContext(memcached.Server()).address
+        self.direct = self.enterContext(contextlib.closing(Pymemcache(self.address)))
+
+    def client(self) -> PageClient:
+        return self.enterContext(contextlib.closing(PageClient("test", "t", [self.address], [self.address])))
+
+    def test_the_sets_and_deletes_of_a_page_change_what_is_expected(self) -> None:
+        load = page_loads.recorded("p", "get a=5 b\nset b=7\ndelete a\nget a b=7\ndelete a\n", 2)
+        client = self.client()
+        client.fill(load.stored)
+        self.assertEqual([len(client.run(page)) for page in load.pages], [5, 5])
+
+    def test_a_stale_wrong_missing_or_unexpected_value_fails(self) -> None:
+        faults = {
+            "stale": lambda: self.direct.set("t:a", value_of("t:a", 1, 300)),
+            "of another key": lambda: self.direct.set("t:a", value_of("t:b", 2, 300)),
+            "missing": lambda: self.direct.delete("t:a"),
+            "unexpected": lambda: self.direct.set("t:absent", b"x"),
+        }
+        for name, fault in faults.items():
+            with self.subTest(name):
+                self.direct.delete("t:absent")
+                client, read = self.client(), Get(("a", "absent"))
+                client.run([Set("a"), Set("a"), read])
+                fault()
+                self.assertRaisesRegex(ClusterError, "stale, wrong or missing", client.run, [read])
