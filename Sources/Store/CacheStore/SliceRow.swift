@@ -23,6 +23,8 @@ public struct SliceRow: BitwiseCopyable, Sendable {
     public var tombstonesHeld = false
     /// A flush has killed items that are not yet swept.
     var isSweepPending = false
+    /// Padding would put arbitrary bytes into images. Those of releases have them here, so these two must stay unused.
+    private var unused: (UInt16, UInt32) = (0, 0)
 
     public init() {}
 
