@@ -89,7 +89,9 @@ extension ControlPlane {
         ) {
             call.effects.append(.log(.drainBlocked(reason)))
         }
-        let isDone = left == 0 && replication.isSummaryCurrent && !log.hasVoteToPassOn && !log.appliedVoters.isJoint
+        let keepsVote =
+            log.hasVoteToPassOn || (log.isVoter && !log.hasItsVoters && drains.mayAwaitVote(now: call.now.instant))
+        let isDone = left == 0 && replication.isSummaryCurrent && !keepsVote && !log.appliedVoters.isJoint
         guard isDone || !configuration.replication.rules.drainsCompletely else { return }
         drains.end(.done)
         announceDrain(.drained, &call)

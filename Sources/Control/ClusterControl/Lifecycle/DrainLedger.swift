@@ -38,6 +38,9 @@ struct DrainLedger: Sendable {
     /// A drain in which no slice moves for this long is reported as blocked.
     static let stuckMilliseconds: UInt64 = 10_000
 
+    /// After its last slice has moved, a voter waits this long for its replacement, unless the quorum needs it for longer.
+    static let voteMilliseconds: UInt64 = 5000
+
     /// Newest last.
     private(set) var all: [DrainTask] = []
     /// The last one of this node.
@@ -52,6 +55,8 @@ struct DrainLedger: Sendable {
     var isRunning: Bool { own?.state == .running }
 
     var isAnyRunning: Bool { all.contains { $0.state == .running } }
+
+    func mayAwaitVote(now: Instant) -> Bool { now.milliseconds(since: progressAt) < Self.voteMilliseconds }
 
     /// - Parameter bytes: the bytes that this node stores.
     mutating func begin(_ task: DrainTask, bytes: UInt64, now: Instant) {
