@@ -141,7 +141,7 @@ private final class Bench {
                     if kind == .response {
                         plane.pointee.receive(try ResponseFrame(body), from: PeerNumber(1), &turn.pointee)
                     } else {
-                        try plane.pointee.receive(kind, body, from: PeerNumber(1), &turn.pointee)
+                        try plane.pointee.receive(kind, body, from: PeerNumber(1), link: 1, &turn.pointee)
                     }
                 }
             } catch {

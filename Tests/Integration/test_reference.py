@@ -30,7 +30,7 @@ class ReferenceTest(unittest.TestCase):
         source = "".join(path.read_text() for path in METRIC_SOURCES)
         defined = set(re.findall(r'(?:"|# HELP )((?:henge|memcached|process)_\w+)', source))
         listed = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE))
-        # Those that only a gateway serves are on its own page.
+        # Those of gateways and of the near cache are on the gateway's page.
         listed |= set(re.findall(r"^\| `(henge_\w+)` \|", (ROOT / "docs/gateway.md").read_text(), re.MULTILINE))
         self.assertEqual(
             defined,

@@ -26,7 +26,7 @@ RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5")
 RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
 # Settings whose default has changed since a release, each with its present default as `config print` shows it, for
 # example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
-CHANGED_DEFAULTS: dict[str, str] = {"store.compression": '"auto"'}
+CHANGED_DEFAULTS: dict[str, str] = {"cluster.reads": '"nearest"', "store.compression": '"auto"'}
 
 
 class DataDirectoryTest(VersionTest):

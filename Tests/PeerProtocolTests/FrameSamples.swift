@@ -366,10 +366,14 @@ enum FrameSamples {
     }
 
     static func requester(_ random: inout Xoshiro256) -> Requester {
-        Requester(
+        let member = Requester.Coordinator.member(
             slot: UInt16.random(in: 0..<UInt16.max, using: &random),
             tag: UInt32(truncatingIfNeeded: random.next()),
-            worker: UInt8.random(in: 1...255, using: &random),
+            worker: UInt8.random(in: 1...255, using: &random)
+        )
+        let gateway = GatewayCaller(gateway: NodeID(using: &random), keyID: random.next(), worker: 0)
+        return Requester(
+            Bool.random(using: &random) ? member : .gateway(gateway),
             id: random.next() & ~RequestFrame.flushBit
         )
     }

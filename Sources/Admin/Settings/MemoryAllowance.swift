@@ -30,6 +30,7 @@ struct MemoryAllowance {
         let overhead =
             Self.processBytes + (settings.isStandalone ? 0 : Self.clusterBytes)
             + settings.workers * (Self.workerBytes + settings.workerBufferBytes)
+            + (settings.hasNearCache ? settings.nearMemoryBytes : 0)
         let shareMax = memoryBytes / 8 * (settings.isStandalone ? 3 : 4)
         let besideLargestItems = memoryBytes - settings.shardCount * settings.itemBytesMax / 4 * 5
         let headroom = max(memoryBytes / 5, settings.memoryBytesUnthrottled - memoryBytes)

@@ -72,7 +72,8 @@ extension NodeSettings {
             !cacheAside.exceptions.contains(CacheAsideSettings.allKeys),
             "cache-aside.except has '*', which would leave no keys: list prefixes such as 'session:'"
         )
-        if isGateway { checkNearCache(&list) } else { checkDisk(&list) }
+        if hasNearCache { checkNearCache(&list) }
+        if !isGateway { checkDisk(&list) }
         checkListeners(&list)
         checkAdmin(&list)
         checkAdvertised(&list)
@@ -138,6 +139,9 @@ extension NodeSettings {
             list.check(other == name, "tenant names \(other) and \(name) hash to the same id: rename one")
         }
     }
+
+    /// A node needs one only for local reads.
+    package var hasNearCache: Bool { isGateway || readsLocally }
 
     var hasRoomForNearCaches: Bool { nearMemoryBytes / Self.nearWorkerBytesMin >= workers }
 

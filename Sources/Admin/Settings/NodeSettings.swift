@@ -159,7 +159,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var partition = PartitionPolicy.auto
     package var afterOutage = OutagePolicy.auto
     /// Where the node answers reads from.
-    package var reads = ReadPlace.primary
+    package var reads = ReadPlace.nearest
 
     /// The failure domain (rack, room, power line): replicas go to distinct zones where there are enough. At most 63
     /// bytes; empty: the node is its own failure domain.

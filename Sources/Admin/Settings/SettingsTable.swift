@@ -60,7 +60,7 @@ package enum SettingsTable {
                 failure domain of this node, such as a rack or availability zone; a primary and its replicas are \
                 placed in different zones when there are enough zones
                 """,
-            gatewayHelp: "zone of this host; reads go to a replica in this zone if its node has --reads nearest"
+            gatewayHelp: "zone of this host; reads go to a replica in this zone unless its node has --reads primary"
         ),
         Setting(
             "weight",
@@ -260,7 +260,7 @@ package enum SettingsTable {
             "--local-reads",
             .boolean(\.readsLocally),
             group: .clients,
-            roles: [.gateway],
+            roles: [.node, .gateway],
             help: """
                 answer repeated reads from the near cache without a round trip; a write first revokes its key, and waits \
                 up to 50ms for that
@@ -271,7 +271,7 @@ package enum SettingsTable {
             "--local-reads-after",
             .milliseconds(\.localReadsAfterMilliseconds, in: 0...60_000),
             group: .clients,
-            roles: [.gateway],
+            roles: [.node, .gateway],
             help: """
                 with --local-reads, hold a key that was read three times and has not changed for this long; 0 holds every \
                 key from its first read
@@ -338,7 +338,8 @@ package enum SettingsTable {
             .integer(\.maxLocalKeys, in: 0...1_048_576),
             group: .cluster,
             roles: [.node],
-            help: "maximum number of this node's keys that gateways may read locally; 0 refuses all local reads"
+            help:
+                "maximum number of this node's keys that gateways and other nodes may read locally; 0 refuses all local reads"
         ),
         Setting(
             "cluster.gateway-key-file",
@@ -493,8 +494,8 @@ package enum SettingsTable {
             group: .cluster,
             roles: [.node],
             help: """
-                where this node gets the items that its clients read: primary (always from the key's primary) or \
-                nearest (from a usable replica on this node or in its zone, otherwise from the primary)
+                where this node gets the items that its clients read: nearest (from a usable replica on this node or in \
+                its zone, otherwise from the primary) or primary (always from the key's primary)
                 """
         ),
         Setting(
@@ -762,8 +763,9 @@ package enum SettingsTable {
             "--near-memory",
             .bytes(\.nearMemoryBytes, in: 0...(64 << 30)),
             group: .storage,
-            roles: [.gateway],
-            help: """
+            roles: [.node, .gateway],
+            help: "with --local-reads, memory for copies of other nodes' hot values, in addition to --memory",
+            gatewayHelp: """
                 memory for copies of hot values, which are never stale; 0 turns this near cache off; \
                 the default is at most a quarter of the cgroup's limit
                 """
@@ -773,8 +775,9 @@ package enum SettingsTable {
             "--near-min-item",
             .bytes(\.nearItemBytesMin, in: 0...(128 << 20)),
             group: .storage,
-            roles: [.gateway],
-            help: "smallest value that the near cache keeps"
+            roles: [.node, .gateway],
+            help: "with --local-reads, smallest value that the near cache keeps although its key is not held",
+            gatewayHelp: "smallest value that the near cache keeps"
         ),
         Setting(
             "store.max-item-size",

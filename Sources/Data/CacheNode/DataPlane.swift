@@ -354,36 +354,49 @@ package struct DataPlane: ~Copyable {
     /// The same from a gateway, which gets `denied` for what its key or this node's settings do not allow.
     mutating func receive(
         request body: UnsafeRawBufferPointer,
-        ofGateway access: GatewayAccess,
-        from peer: PeerNumber,
-        link: UInt32,
+        on link: borrowing GatewayLink,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
-        try router.serve(body, ofGateway: access, for: caller, &sessions.responder, &turn)
+        try router.serve(body, ofGateway: link.access, for: caller(link), &sessions.responder, &turn)
     }
 
     /// A gateway's `leaseRequest` or `grantRequest` frame.
     mutating func receive(
         _ kind: Frame.Kind,
         _ body: UnsafeRawBufferPointer,
-        ofGateway access: GatewayAccess,
-        from peer: PeerNumber,
-        link: UInt32,
+        on link: borrowing GatewayLink,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
-        try router.serveLocal(kind, body, access, for: caller, &turn)
+        try router.serveLocal(kind, body, link.access, for: caller(link), &turn)
     }
 
-    /// A node's `lease` or `grant` frame at a gateway.
+    private func caller(_ link: borrowing GatewayLink) -> RemoteCaller {
+        RemoteCaller(
+            peer: link.peer,
+            link: link.number,
+            sampler: sessions.responder.metrics.sampler,
+            gateway: link.caller
+        )
+    }
+
+    /// From now on, this node's responses as a replica go to the link's caller on this link.
+    package mutating func open(_ link: GatewayLink) { router.gatewayLinks[link.caller] = link.number }
+
+    package mutating func close(_ link: GatewayLink) {
+        if router.gatewayLinks[link.caller] == link.number { router.gatewayLinks[link.caller] = nil }
+    }
+
+    /// A node's frame about local reads: a `lease`, a `grant`, or the request for one.
     package mutating func receive(
         _ kind: Frame.Kind,
         _ body: UnsafeRawBufferPointer,
         from peer: PeerNumber,
+        link: UInt32,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        try router.receiveLocal(kind, body, from: peer, &turn)
+        if kind == .lease || kind == .grant { return try router.receiveLocal(kind, body, from: peer, &turn) }
+        let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
+        try router.serveLocal(kind, body, GatewayAccess(nil), for: caller, &turn)
     }
 
     /// A response from another node.

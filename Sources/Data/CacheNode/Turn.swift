@@ -61,23 +61,27 @@ package struct Turn: ~Copyable {
 
     /// The most room for frames that is kept between turns.
     private static let keptBytesMax = 256 * 1024
+    /// From this size on, copying frames costs more than a new buffer and a system call.
+    private static let blockBytesMin = 32 * 1024
 
     /// An answer to a request that waited.
-    package struct Completion {
+    package struct Completion: Sendable {
         package var origin: Origin
         package var reply: Reply
+        /// Set if this node responds to a gateway as a replica. Of `origin`, only the id counts then.
+        var gateway: GatewayCaller?
 
-        package init(origin: Origin, reply: Reply) {
-            self.origin = origin
-            self.reply = reply
+        init(origin: Origin, reply: Reply, gateway: GatewayCaller? = nil) {
+            (self.origin, self.reply, self.gateway) = (origin, reply, gateway)
         }
+
+        /// Which of the node's workers takes it.
+        package func worker(of count: Int) -> Int { gateway?.nodeWorker(of: count) ?? Int(origin.worker) % count }
     }
 
-    /// When the first of the read permits expires that this iteration has used. The shell checks it before it sends the
-    /// replies, and then resets it.
-    package var permittedUntil = Instant.distantFuture
-    /// Whether anything was answered from this node's store. The shell resets it with `permittedUntil`.
-    package var usedLease = false
+    /// The expiry of the lease under which something was last answered. The shell checks it before it sends the replies, and
+    /// resets it.
+    package var usedLeaseUntil: Instant?
     /// The record that has just been read from the disk, while the requests that have waited for it are executed again.
     var diskRecord: DiskRecord?
     package var bytes = ByteBuffer(capacity: 4096)
@@ -95,6 +99,9 @@ package struct Turn: ~Copyable {
 
     var now: Now { context.now }
     var mayServe: Bool { context.mayServe }
+
+    @inline(__always)
+    mutating func useLease() { usedLeaseUntil = context.leaseUntil }
 
     package var isEmpty: Bool { sends.isEmpty && completions.isEmpty && signals.isEmpty }
 
@@ -133,19 +140,31 @@ package struct Turn: ~Copyable {
         swap(&completions, &list)
     }
 
-    /// Whether the shell should take the frames now, because the next large one would have to copy them to make room.
+    /// Whether the shell should take the frames now: the last is too large to copy, or the next large one would have to copy
+    /// them all to make room.
     @inline(__always)
-    package var hasManyBytes: Bool { bytes.count >= Self.keptBytesMax / 2 }
-
-    /// Takes the buffer, if it would not be kept and all of it goes to one target.
-    package mutating func takeBlock() -> ByteBuffer? {
-        guard bytes.count > Self.keptBytesMax, bytes.count > bytes.capacityBytes / 2, let first = sends.first,
-            sends.allSatisfy({ $0.target == first.target }),
-            sends.reduce(Optional(0), { $0 == $1.start ? $1.end : nil }) == bytes.count
-        else { return nil }
-        sends.removeAll(keepingCapacity: true)
-        return exchange(&bytes, with: ByteBuffer(capacity: 4096))
+    package var hasManyBytes: Bool {
+        bytes.count >= Self.blockBytesMin
+            && (bytes.count >= Self.keptBytesMax / 2
+                || sends.last.map { $0.end - $0.start >= Self.blockBytesMin } == true)
     }
+
+    /// Removes the last sends that have one target, if they fill enough of the buffer to be sent from there. The shell copies
+    /// the other frames, and then calls `takeBytes`.
+    ///
+    /// - Returns: where the removed frames start.
+    package mutating func removeBlock() -> Int? {
+        var (start, count) = (bytes.count, 0)
+        for send in sends.reversed() {
+            guard send.target == sends.last?.target, send.end == start else { break }
+            (start, count) = (send.start, count + 1)
+        }
+        guard bytes.count - start >= max(Self.blockBytesMin, bytes.capacityBytes / 4) else { return nil }
+        sends.removeLast(count)
+        return start
+    }
+
+    package mutating func takeBytes() -> ByteBuffer { exchange(&bytes, with: ByteBuffer(capacity: 4096)) }
 
     package mutating func removeFrames() {
         bytes.removeAll()

@@ -40,14 +40,4 @@ package struct WorkerClock: Sendable {
         context.pausedMilliseconds = setting.pausedMilliseconds
         return context
     }
-
-    /// The lease to give to `LinkRules.areAnswersOutdated`.
-    ///
-    /// Answers that were made under a lease that is void now may still be sent, because their requests were read before the
-    /// pause. A step of the wall clock therefore closes no connection.
-    ///
-    /// - Parameter setting: the current one, read after `leaseUntil`.
-    package static func leaseOfAnswers(leaseUntil: Instant, _ setting: ClockSetting) -> Instant {
-        max(leaseUntil, setting.voidLeaseUntil)
-    }
 }

@@ -141,6 +141,7 @@ final class StatisticsRecorder: Sendable {
                 errors: facts.latencies.errors(of: kind)
             )
         }
+        if facts.commands.localReads > 0 { report.localReads = facts.commands.localReads }
         let reported = node.shared.gateways.statistics.latencies
         var gateways = StatisticsReport.Gateways()
         gateways.hits = facts.commands.gatewayHits

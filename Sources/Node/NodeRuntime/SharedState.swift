@@ -87,7 +87,7 @@ package final class SharedState: Sendable {
     static let refusalsSaidMax = 256
 
     /// The worker that sends a request's result. For a forwarded request, it owns the connection to the sender.
-    func worker(for origin: Origin) -> Int { Int(origin.worker) % workers.count }
+    func worker(for completion: Turn.Completion) -> Int { completion.worker(of: workers.count) }
 
     init(
         configuration: RuntimeConfiguration,
@@ -341,7 +341,7 @@ final class WorkerPort: Sendable {
         case gateway(ArrivingGateway)
         case gatewayKeysChanged
         case topology(Topology)
-        case complete([CompletionMessage])
+        case complete([Turn.Completion])
         case resetCounters(tenant: UInt32)
         /// An operator's flush by prefix; see `DataPlane.flush`.
         case flush(FlushFilter, finish: @Sendable (PrefixFlushResult) -> Void)
@@ -383,12 +383,6 @@ final class WorkerPort: Sendable {
         precondition(posting != .full, "a worker's mailbox is full: it has not turned for very long")
         if posting.needsWake { waker.wake() }
     }
-}
-
-/// An answer for a request that another thread owns.
-struct CompletionMessage: Sendable {
-    var origin: Origin
-    var reply: Reply
 }
 
 /// One worker's counters behind a lock of their own.

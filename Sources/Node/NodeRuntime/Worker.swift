@@ -326,21 +326,13 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
     /// Whether this iteration's replies may be stale, and so must not be sent.
     private func areAnswersOutdated(since began: Instant) -> Bool {
-        let permittedUntil = exchange(&room.pointee.permittedUntil, with: .distantFuture)
-        let usedLease = exchange(&room.pointee.usedLease, with: false)
+        let usedUntil = room.pointee.usedLeaseUntil.take()
         guard !touched.isEmpty || !plane.pointee.touched.isEmpty || links.hasOutput || gateways?.hasOutput == true
         else { return false }
         let until = Instant(nanoseconds: shared.leaseUntil.load(ordering: .acquiring))
         let now = loop.readMonotonicClock()
         plane.pointee.endTurn(nanoseconds: now.nanoseconds(since: began))
-        let areOutdated = LinkRules.areAnswersOutdated(
-            turnBegan: began,
-            now: now,
-            leaseUntil: WorkerClock.leaseOfAnswers(leaseUntil: until, shared.clock.load()),
-            permittedUntil: permittedUntil,
-            usedLease: usedLease
-        )
-        guard areOutdated else { return false }
+        guard LinkRules.areAnswersOutdated(now: now, usedLeaseUntil: usedUntil, leaseUntil: until) else { return false }
         shared.counters.staleTurns.add(1, ordering: .relaxed)
         return true
     }
@@ -367,10 +359,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             links.adopt(topology)
             gateways?.advance(isTopologyNew: true)
         case .complete(let completions):
-            for completion in completions {
-                let completion = Turn.Completion(origin: completion.origin, reply: completion.reply)
-                plane.pointee.complete(completion, &turn.pointee)
-            }
+            for completion in completions { plane.pointee.complete(completion, &turn.pointee) }
         case .flush(let filter, let finish): plane.pointee.flush(filter, &turn.pointee, finish: finish)
         case .resetCounters(let tenant):
             plane.pointee.resetCounters(tenant: tenant)
@@ -407,7 +396,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             if room.pointee.completions.isEmpty { return room.pointee.removeAll() }
             room.pointee.exchangeCompletions(with: &completions)
             room.pointee.removeAll()
-            for place in completions.indices where shared.worker(for: completions[place].origin) == Int(index) {
+            for place in completions.indices where shared.worker(for: completions[place]) == Int(index) {
                 plane.pointee.complete(completions[place], &turn.pointee)
             }
             post(completions, from: index, to: shared)
@@ -434,7 +423,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .response:
             hasResponse = true
             plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
-        case .lease, .grant: try plane.pointee.receive(kind, body, from: peer, &turn.pointee)
+        case .lease, .grant, .leaseRequest, .grantRequest:
+            if kind == .leaseRequest { checkClocks(isExact: true) }
+            try plane.pointee.receive(kind, body, from: peer, link: link, &turn.pointee)
         default:
             let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)
             if isTaken != true { throw MalformedBytes() }
@@ -458,6 +449,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         deliver()
         return result
     }
+
+    func open(_ link: GatewayLink) { plane.pointee.open(link) }
+    func close(_ link: GatewayLink) { plane.pointee.close(link) }
 
     func linkChanged(to peer: PeerNumber, isUp: Bool) {
         if isUp {
@@ -714,10 +708,10 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
 /// Answers that belong to other workers go to their mailboxes.
 func post(_ completions: [Turn.Completion], from own: UInt16, to shared: SharedState) {
-    guard completions.contains(where: { shared.worker(for: $0.origin) != Int(own) }) else { return }
+    guard completions.contains(where: { shared.worker(for: $0) != Int(own) }) else { return }
     for (index, worker) in shared.workers.enumerated() where index != Int(own) {
-        let theirs = completions.filter { shared.worker(for: $0.origin) == index }
+        let theirs = completions.filter { shared.worker(for: $0) == index }
         guard !theirs.isEmpty else { continue }
-        worker.post(.complete(theirs.map { CompletionMessage(origin: $0.origin, reply: $0.reply) }))
+        worker.post(.complete(theirs))
     }
 }

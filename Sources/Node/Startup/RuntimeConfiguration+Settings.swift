@@ -51,6 +51,12 @@ extension RuntimeConfiguration {
         dataPlane.allowsWatch = !settings.disablesWatch
         dataPlane.readMilliseconds = settings.readTimeoutMilliseconds
         dataPlane.writeMilliseconds = settings.writeTimeoutMilliseconds
+        if settings.hasNearCache {
+            dataPlane.near.memoryBytes = settings.nearMemoryBytes / settings.workers
+            dataPlane.near.valueBytesMin = settings.nearItemBytesMin
+            dataPlane.near.localAfterMilliseconds = settings.readsLocally ? settings.localReadsAfterMilliseconds : nil
+            dataPlane.near.memory = MappedMemory()
+        }
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
         if keyRing != nil { membership.datagramBytesMax -= GossipEncryptor.overheadBytes }
@@ -133,12 +139,6 @@ extension RuntimeConfiguration {
         )
         (configuration.seeds, configuration.memoryBytes) = (settings.seeds, 0)
         configuration.dataPlane.gatewayReads = .nearest
-        configuration.dataPlane.near.memoryBytes = settings.nearMemoryBytes / settings.workers
-        configuration.dataPlane.near.valueBytesMin = settings.nearItemBytesMin
-        if settings.readsLocally {
-            configuration.dataPlane.near.localAfterMilliseconds = settings.localReadsAfterMilliseconds
-        }
-        configuration.dataPlane.near.memory = MappedMemory()
         return configuration
     }
 

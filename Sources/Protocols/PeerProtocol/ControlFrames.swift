@@ -52,6 +52,8 @@ package struct ReadRequest: Hashable, Sendable {
     /// Up to here the sender has applied the log, in the branch with that id.
     package var appliedIndex: UInt64
     package var branch: UInt64
+    /// How long the sender will use the permit; nil from release 0.5.
+    package var milliseconds: UInt16?
 
     package init(askedAt: Instant?, appliedIndex: UInt64, branch: UInt64) {
         self.askedAt = askedAt
@@ -61,6 +63,7 @@ package struct ReadRequest: Hashable, Sendable {
 
     func appendFields(to buffer: inout ByteBuffer) {
         for number in [askedAt?.nanoseconds ?? 0, appliedIndex, branch] { buffer.appendInteger(number) }
+        if let milliseconds { buffer.appendInteger(milliseconds) }
     }
 
     init(_ fields: inout ByteReader) throws(MalformedBytes) {
@@ -68,6 +71,7 @@ package struct ReadRequest: Hashable, Sendable {
         askedAt = asked == 0 ? nil : Instant(nanoseconds: asked)
         appliedIndex = try fields.integer()
         branch = try fields.integer()
+        milliseconds = fields.remaining >= 2 ? try fields.integer(UInt16.self) : nil
     }
 }
 

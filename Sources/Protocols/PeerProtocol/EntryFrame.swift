@@ -114,52 +114,6 @@ public struct CarriedOut: Hashable, Sendable {
     }
 }
 
-/// The coordinator of a write, to which a replica may respond in the primary's place.
-package struct Requester: Hashable, Sendable {
-    /// The coordinator's slot in the cluster log's table.
-    package var slot: NodeSlot
-    /// Distinguishes its generation from others that have had that slot.
-    package var tag: UInt32
-    /// The coordinator's worker, counted from 1.
-    package var worker: UInt8
-    /// The request's id at that worker.
-    package var id: UInt64
-
-    package init(slot: NodeSlot, tag: UInt32, worker: UInt8, id: UInt64) {
-        self.slot = slot
-        self.tag = tag
-        self.worker = worker
-        self.id = id
-    }
-
-    /// The tag of a generation.
-    package static func tag(of nodeGeneration: NodeGeneration) -> UInt32 {
-        UInt32(
-            truncatingIfNeeded: KeyHash.mix(
-                nodeGeneration.node.low ^ KeyHash.mix(nodeGeneration.node.high ^ nodeGeneration.generation)
-            )
-        )
-    }
-
-    func append(to buffer: inout ByteBuffer) {
-        buffer.append(worker)
-        buffer.appendInteger(slot)
-        buffer.appendInteger(tag)
-        buffer.appendInteger(id)
-    }
-
-    /// Nil if the worker is 0, in which case no other fields follow.
-    init?(_ reader: inout ByteReader) throws(MalformedBytes) {
-        worker = try reader.integer()
-        if worker == 0 { return nil }
-        slot = try reader.integer()
-        tag = try reader.integer()
-        id = try reader.integer()
-        // No replica answers a flush.
-        guard slot < .max, id & RequestFrame.flushBit == 0 else { throw MalformedBytes() }
-    }
-}
-
 /// One step of a slice's stream from its primary to one replica.
 ///
 /// A stream is numbered from 1 without gaps, for each slice and each replica; entries travel over several connections and

@@ -71,7 +71,7 @@ public enum Frame {
         /// From cluster version 5 on.
         case outageQuery = 60
         case outageAnswer = 61
-        /// Between a gateway and a node, from cluster version 5 on.
+        /// For local reads, from cluster version 5 on.
         case leaseRequest = 56
         case lease = 57
         case grantRequest = 58
@@ -196,7 +196,7 @@ package struct Hello: Hashable, Sendable {
     package var supportedVersion: ClusterVersion { ClusterVersion(peerProtocol: versions.upperBound) }
 
     /// Which of a node's workers takes a gateway's link. It is the same for each link of one caller.
-    package func gatewayWorker(of count: Int) -> Int { Int((node.low &+ UInt64(worker)) % UInt64(count)) }
+    package func gatewayWorker(of count: Int) -> Int { GatewayCaller.nodeWorker(node, worker, of: count) }
 
     /// The sender's node id and generation.
     package var nodeGeneration: NodeGeneration { NodeGeneration(node: node, generation: generation) }

@@ -36,8 +36,8 @@ public struct RequestFrame {
 
     /// The coordinator's number for it, echoed in the response.
     public var id: UInt64
-    /// The coordinator's worker, counted from 1, to which a replica may respond on the primary's behalf; 0 if only the
-    /// primary may respond.
+    /// 0 if only the primary may respond. Otherwise a node puts its worker here, counted from 1, and a gateway the
+    /// `Requester.shortTag` of the one replica that can respond to it.
     public var answerableTo: UInt8 = 0
     /// The epoch of the slice that the coordinator knows.
     public var epoch: UInt32
@@ -259,6 +259,12 @@ public struct RequestFrame {
 
     /// Set in `abandonableAt` to have the receiver send its steady time.
     @inlinable public static var asksTimeBit: UInt64 { 1 << 63 }
+
+    /// Whether an encoded frame is a request to which a replica may respond.
+    @inlinable
+    public static func isAnswerable(frame: UnsafeRawBufferPointer) -> Bool {
+        frame[Frame.headerBytes - 1] == Frame.Kind.request.rawValue && frame[answerableOffset] != 0
+    }
 
     /// Where `id` and what comes after it stand in an encoded frame, so that a retry can patch them.
     @inlinable public static var idOffset: Int { Frame.fieldsOffset }

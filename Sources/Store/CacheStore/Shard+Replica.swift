@@ -110,10 +110,19 @@ extension Shard {
         accesses.take(body)
     }
 
+    /// Records a hint for a replica's read that has left the item's frequency as it was, but would have changed the
+    /// primary's record of accesses. That is at most one a second for each item.
+    public mutating func reportRead(of item: ItemView, now: Now) {
+        guard item.frequency == Slot.frequencyMax, !item.isFetched || item.idleSeconds(now: now) > 0 else { return }
+        if !accesses.record(item.hash) { items.counters.accessesDropped &+= 1 }
+    }
+
     /// Applies an access hint. Only hash bits are compared, so one hint in a few thousand credits the wrong item, which
     /// is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`, unless the hash is a
     /// `EvictionSample.missHint`.
-    public mutating func noteAccess(hash: UInt64) {
+    ///
+    /// - Parameter readAt: set if a replica has answered a read, which then counts like one of this node.
+    public mutating func noteAccess(hash: UInt64, readAt: Now? = nil) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
         let found = items.index.first(hash) { !Slot.isTombstone($0) }
         guard let slot = found else {
@@ -122,5 +131,6 @@ extension Shard {
             return
         }
         Slot.raiseFrequency(slot)
+        if let readAt, Slot.isInMemory(slot.pointee) { items.record(slot.pointee).noteAccess(readAt.unixSeconds) }
     }
 }

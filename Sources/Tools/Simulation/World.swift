@@ -323,12 +323,12 @@ package final class World {
 
     /// Whether the replies of the workers' current iteration may be stale, and so must not be sent.
     func areAnswersOutdated(_ process: Process) -> Bool {
-        LinkRules.areAnswersOutdated(
-            turnBegan: context(process).now.instant,
+        // An iteration that has ended leaves nothing behind.
+        _ = turnBegin(process)
+        return LinkRules.areAnswersOutdated(
             now: process.node.instant(at: time),
-            leaseUntil: WorkerClock.leaseOfAnswers(leaseUntil: process.control.leaseUntil, process.clockSetting),
-            permittedUntil: process.threads.map { $0.turn.permittedUntil }.min() ?? .distantFuture,
-            usedLease: process.threads.contains { $0.turn.usedLease }
+            usedLeaseUntil: process.threads.compactMap { $0.turn.usedLeaseUntil }.min(),
+            leaseUntil: process.control.leaseUntil
         )
     }
 
@@ -336,9 +336,7 @@ package final class World {
     private func turnBegin(_ process: Process) -> UInt64 {
         let longest = options.load.turnMillisecondsMax
         if time >= process.workersTurn.upperBound {
-            for thread in process.threads {
-                (thread.turn.permittedUntil, thread.turn.usedLease) = (.distantFuture, false)
-            }
+            for thread in process.threads { thread.turn.usedLeaseUntil = nil }
         }
         if longest == 0 { return time }
         if time >= process.workersTurn.upperBound {
@@ -518,7 +516,7 @@ package final class World {
             while !thread.turn.isEmpty {
                 let (completions, signals) = send(process, thread)
                 if !signals.isEmpty { post(.signals(signals), to: 0, of: process) }
-                for completion in completions where self.worker(for: completion, process) == thread.index - 1 {
+                for completion in completions where completion.worker(of: process.workers.count) == thread.index - 1 {
                     work(process, thread) { $0.complete(completion, &$1) }
                 }
                 post(completions, from: thread.index, process)
@@ -555,13 +553,9 @@ package final class World {
 
     private func post(_ completions: [Turn.Completion], from thread: Int, _ process: Process) {
         for index in process.workers.indices where index != thread - 1 {
-            let theirs = completions.filter { worker(for: $0, process) == index }
+            let theirs = completions.filter { $0.worker(of: process.workers.count) == index }
             if !theirs.isEmpty { post(.complete(theirs), to: index + 1, of: process) }
         }
-    }
-
-    private func worker(for completion: Turn.Completion, _ process: Process) -> Int {
-        Int(completion.origin.worker) % process.workers.count
     }
 
     private func carryOut(_ effect: ControlEffect, _ process: Process, _ thread: SimulatedThread) {

@@ -298,8 +298,7 @@ import Testing
         Array("a".utf8).withUnsafeBytes { RequestFrame(id: 1, epoch: 1, verb: .get, key: $0).append(to: &buffer) }
         try buffer.array().withUnsafeBytes {
             let body = UnsafeRawBufferPointer(rebasing: $0[Frame.headerBytes...])
-            let access = GatewayAccess(nil)
-            try rig.worker.plane.receive(request: body, ofGateway: access, from: .none, link: 8, &rig.worker.turn)
+            try rig.worker.plane.receive(request: body, on: .keyless(8), &rig.worker.turn)
         }
         rig.wake(isReady: false)
         rig.wake()

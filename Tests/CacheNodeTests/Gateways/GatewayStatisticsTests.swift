@@ -16,7 +16,7 @@ import Testing
                 frame.append(to: &buffer)
             }
             try buffer.array().dropFirst(Frame.headerBytes).withUnsafeBytes {
-                try node.plane.receive(request: $0, ofGateway: .init(nil), from: PeerNumber(9), link: 9, &node.turn)
+                try node.plane.receive(request: $0, on: .keyless(9), &node.turn)
             }
         }
         for worker in [node, storeless] {

@@ -199,21 +199,14 @@ import Testing
     }
 
     @Test func `a response made under a lease is sent only while the lease lasts`() {
-        func areOutdated(began: UInt64, now: UInt64, leaseUntil: UInt64, permittedUntil: UInt64 = 10_000) -> Bool {
-            LinkRules.areAnswersOutdated(
-                turnBegan: at(began),
-                now: at(now),
-                leaseUntil: at(leaseUntil),
-                permittedUntil: at(permittedUntil)
-            )
+        func areOutdated(now: UInt64, used: UInt64?, leaseUntil: UInt64) -> Bool {
+            LinkRules.areAnswersOutdated(now: at(now), usedLeaseUntil: used.map(at), leaseUntil: at(leaseUntil))
         }
-        #expect(!areOutdated(began: 100, now: 900, leaseUntil: 901))
-        #expect(areOutdated(began: 100, now: 101, leaseUntil: 101))
-        #expect(!areOutdated(began: 100, now: 101, leaseUntil: 50), "without a lease nothing was answered but that")
-        #expect(!areOutdated(began: 100, now: 110, leaseUntil: 50, permittedUntil: 111))
-        #expect(areOutdated(began: 100, now: 111, leaseUntil: 900, permittedUntil: 111))
-        // After a pause this long, the node may have held a lease and given it up meanwhile.
-        #expect(areOutdated(began: 100, now: 100 + LinkRules.pauseMilliseconds, leaseUntil: 0))
+        #expect(!areOutdated(now: 900, used: 701, leaseUntil: 901), "it was renewed")
+        #expect(areOutdated(now: 101, used: 101, leaseUntil: 101))
+        #expect(!areOutdated(now: 900, used: nil, leaseUntil: 50), "nothing was answered under it")
+        #expect(!areOutdated(now: 700, used: 701, leaseUntil: 0), "it was given up or voided after the request")
+        #expect(areOutdated(now: 701, used: 701, leaseUntil: 0))
     }
 }
 

@@ -41,7 +41,14 @@ import Testing
         try buffer.array().withUnsafeBytes { bytes in
             let frame = try AccessesFrame(UnsafeRawBufferPointer(rebasing: bytes[Frame.headerBytes...]))
             cluster.change(receiver) { shard, _ in
-                AccessReports.receive(frame, 0..<1, from: cluster.nodes[sender].number, isReader: isReader, &shard.core)
+                AccessReports.receive(
+                    frame,
+                    0..<1,
+                    from: cluster.nodes[sender].number,
+                    isReader: isReader,
+                    &shard.core,
+                    cluster.now
+                )
             }
         }
         let counters = cluster.look(receiver) { $0.counters }

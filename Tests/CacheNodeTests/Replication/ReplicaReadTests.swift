@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterCore
 import PeerProtocol
 import SliceTable
@@ -27,14 +28,21 @@ import Testing
     /// A replica requests a read permit; returns whether it gets one. `appliedIndex` is the last log entry that it has
     /// applied; nil means all.
     @discardableResult
-    private func permit(_ cluster: TestCluster, to replica: Int = 1, appliedIndex: UInt64? = nil) -> Bool {
+    private func permit(
+        _ cluster: TestCluster,
+        to replica: Int = 1,
+        appliedIndex: UInt64? = nil,
+        milliseconds: UInt16? = 100
+    ) -> Bool {
         let now = cluster.now
         cluster.change(replica) { shard, _ in _ = shard.beginReadRequest(now: now.instant) }
         let known = appliedIndex ?? cluster.table.appliedIndex
         let slots = [0, replica].map { cluster.table.slot(of: cluster.nodes[$0].nodeGeneration) ?? 99 }
+        var request = ReadRequest(askedAt: now.instant, appliedIndex: known, branch: 0)
+        request.milliseconds = milliseconds
         let settled = cluster.change(0) { shard, turn in
             shard.noteReader(slots[1], appliedIndex: known, &turn)
-            return shard.permitReads(at: slots[1], appliedIndex: known, now)
+            return shard.permitReads(at: slots[1], request, now)
         }
         guard let settled else { return false }
         let permit = ReadPermit(askedAt: now.instant, settledVersion: settled, unixMilliseconds: now.unixMilliseconds)
@@ -57,9 +65,8 @@ import Testing
         #expect(read(cluster) == hit("a"))
         #expect(read(cluster, key: 1) == primary)
         #expect(cluster.request(1, .touch, keys[0]) == primary)
-        cluster.pass(199)
+        cluster.pass(99)
         #expect(read(cluster) == hit("a"))
-        // The rest of the permit is a margin for a slow event-loop iteration.
         cluster.pass(1)
         #expect(read(cluster) == primary)
     }
@@ -76,12 +83,61 @@ import Testing
         #expect(read(cluster) == primary)
     }
 
-    @Test func `the answer must leave before the permit ends`() throws {
+    @Test func `a permit must be valid after the request has arrived, whenever the iteration began`() throws {
         let cluster = try cluster()
         permit(cluster)
-        let end = cluster.now.instant.advanced(byMilliseconds: 250)
-        #expect(read(cluster) == hit("a"))
-        #expect(cluster.nodes[1].turn.permittedUntil == end)
+        func isAnswered(after milliseconds: UInt64) -> Bool {
+            keys[0].withUnsafeBytes { key in
+                cluster.change(1) { shard, turn in
+                    turn.context.readAt = turn.now.instant.advanced(byMilliseconds: milliseconds)
+                    let (frame, origin) = (
+                        RequestFrame(id: 1, epoch: 0, verb: .get, key: key), Origin(worker: 0, link: 0, id: 1)
+                    )
+                    guard case .done = shard.execute(frame, hash: KeyHash.hash(key), origin: origin, &turn) else {
+                        return false
+                    }
+                    return true
+                }
+            }
+        }
+        #expect(isAnswered(after: 99) && !isAnswered(after: 100))
+    }
+
+    @Test func `each read renews the permit once, up to a second's worth`() throws {
+        let cluster = try cluster()
+        func renewals(after reads: Int) -> Int {
+            for _ in 0..<reads { _ = read(cluster) }
+            return (0..<100).count { _ in
+                !cluster.change(1) { shard, _ in shard.beginReadRequest(now: cluster.now.instant) }.isEmpty
+            }
+        }
+        #expect([0, 3, 1000].map(renewals) == [0, 3, 16])
+    }
+
+    @Test func `the primary learns of a replica's reads although they no longer raise the frequency`() throws {
+        let cluster = try cluster()
+        for _ in 0..<3 { cluster.request(0, .get, keys[0]) }
+        cluster.request(0, .set, keys[0], "b")
+        try cluster.run()
+        cluster.pass(5000)
+        func accesses() -> (isFetched: Bool, idleSeconds: UInt32)? {
+            keys[0].withUnsafeBytes { key in
+                cluster.look(0) { shard in
+                    shard.peek(hash: KeyHash.hash(key), key: key, now: cluster.now).map {
+                        ($0.isFetched, $0.idleSeconds(now: cluster.now))
+                    }
+                }
+            }
+        }
+        #expect(try #require(accesses()) == (false, 5))
+        for _ in 0..<5 {
+            cluster.pass(2000)
+            permit(cluster)
+            #expect(read(cluster) == hit("b"))
+            cluster.advance(1)
+            try cluster.run()
+            #expect(try #require(accesses()) == (true, 0))
+        }
     }
 
     @Test(arguments: [false, true])
@@ -146,8 +202,9 @@ import Testing
         let slots = cluster.nodes.map { cluster.table.slot(of: $0.nodeGeneration) }
         let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].nodeGeneration).isPrimary ? 1 : 2
         let other = try #require(slots[3 - next])
+        let request = ReadRequest(askedAt: now.instant, appliedIndex: .max, branch: 0)
         func isGiven() -> Bool {
-            cluster.change(next) { shard, _ in shard.permitReads(at: other, appliedIndex: .max, now) != nil }
+            cluster.change(next) { shard, _ in shard.permitReads(at: other, request, now) != nil }
         }
         #expect(!isGiven())
         try cluster.run()
@@ -155,12 +212,16 @@ import Testing
     }
 
     /// Otherwise the replica could return the older value after a client has seen the newer one.
-    @Test(arguments: [false, true])
-    func `nothing is answered without a replica that may still answer`(isOff: Bool) throws {
+    /// A node of release 0.5 does not say how long it uses its permit.
+    @Test(arguments: [false, true], [(100, 137), (nil, 300)] as [(UInt16?, UInt64)])
+    func `nothing is answered without a replica that may still answer`(
+        isOff: Bool,
+        length: (asked: UInt16?, counted: UInt64)
+    ) throws {
         let cluster = try cluster(rules: isOff ? .without(\.awaitsReadPermits) : .all)
-        permit(cluster)
+        permit(cluster, milliseconds: length.asked)
         cluster.deaf = 1
-        cluster.pass(120)
+        cluster.pass(20)
         cluster.request(0, .set, keys[0], "b")
         _ = cluster.take(to: 1)
         cluster.record(
@@ -176,11 +237,11 @@ import Testing
         #expect(cluster.answers(0) == (isOff ? [.stored] : []))
         #expect(read(cluster) == hit("a"))
         #expect(read(cluster, 0) == (isOff ? hit("b") : .pending))
-        cluster.pass(130)
+        cluster.pass(length.counted - 21)
         cluster.advance(0)
         #expect(cluster.answers(0).isEmpty != isOff)
         #expect(read(cluster) == primary)
-        cluster.pass(50)
+        cluster.pass(1)
         cluster.advance(0)
         #expect(cluster.answers(0).first == .stored)
     }

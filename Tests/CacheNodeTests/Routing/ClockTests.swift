@@ -27,7 +27,6 @@ import Testing
         (setting.wallOriginMax, setting.voidLeaseUntil) = (reading.origin + 40, lease)
         clock.check(reading, setting)
         #expect(!clock.context(at: instant, leaseUntil: lease).mayServe)
-        #expect(WorkerClock.leaseOfAnswers(leaseUntil: instant, setting) == lease)
         #expect(clock.context(at: instant, leaseUntil: lease.advanced(byMilliseconds: 200)).mayServe)
     }
 

@@ -14,7 +14,7 @@ import Testing
 
         var results: [String] = []
 
-        mutating func hit(_ item: ItemView, isReplica: Bool, _ request: Submitted, of caller: Int, _ now: Now) {
+        mutating func hit(_ item: ItemView, _ request: Submitted, of caller: Int, _ now: Now) {
             results.append("local hit")
         }
 
@@ -94,7 +94,7 @@ import Testing
                 }
                 router.prepare(batch, count: count)
                 for index in 0..<count {
-                    router.submit(batch + index, of: 0, takesItem: true, mayReadReplica: true, &recorder, &turn)
+                    router.submit(batch + index, of: 0, takesItem: true, &recorder, &turn)
                 }
             }
         }

@@ -4,13 +4,23 @@ import Testing
 @testable import CacheNode
 
 @Suite struct TurnTests {
-    @Test(arguments: [([1, 1], true), ([1, 2], false), ([1], false)] as [([UInt32], Bool)])
-    func `the buffer is passed on whole only if it is large and for one target`(links: [UInt32], isTaken: Bool) {
+    /// Each frame has its link and its size.
+    @Test(
+        arguments: [
+            ([(1, 200_000), (1, 200_000)], 0, 0), ([(1, 100), (2, 65_536)], 100, 1), ([(1, 65_536), (2, 100)], nil, 2),
+            ([(1, 20_000)], nil, 1), ([(1, 900_000), (2, 40_000)], nil, 2),
+        ] as [([(UInt32, Int)], Int?, Int)]
+    )
+    func `the last frames to one target keep the buffer if they fill enough of it`(
+        frames: [(link: UInt32, bytes: Int)],
+        start: Int?,
+        sendsLeft: Int
+    ) {
         var turn = Turn(Context(now: TestCluster.start, leaseUntil: .distantFuture))
-        for link in links { turn.send(to: .link(link)) { $0.append([UInt8](repeating: 1, count: 200_000)) } }
-        let taken = turn.takeBlock()?.count ?? 0
-        let (left, sendCount) = (turn.bytes.count, turn.sends.count)
-        #expect(taken + left == links.count * 200_000)
-        #expect(isTaken ? left == 0 && sendCount == 0 : taken == 0 && sendCount == links.count)
+        for frame in frames {
+            turn.send(to: .link(frame.link)) { $0.append([UInt8](repeating: 1, count: frame.bytes)) }
+        }
+        let (found, left) = (turn.removeBlock(), turn.sends.count)
+        #expect(found == start && left == sendsLeft)
     }
 }

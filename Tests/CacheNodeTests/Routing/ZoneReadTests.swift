@@ -53,6 +53,11 @@ import Testing
         #expect(requests.map(\.peer) == [replica, replica, primary, primary, primary])
     }
 
+    @Test func `a meta get that concerns the record of accesses goes to the primary`() throws {
+        let requests = try asked(worker(), "mg a h\r\nmg b l\r\nmg c u\r\nmg d t\r\n")
+        #expect(requests.map(\.peer) == [primary, primary, primary, replica])
+    }
+
     @Test(.slow) func `the primary is asked unless the replica saves a trip between zones and can answer`() throws {
         let disconnected = worker()
         disconnected.disconnect(3)

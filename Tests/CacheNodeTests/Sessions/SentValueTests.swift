@@ -90,23 +90,22 @@ import Testing
         }
     }
 
-    @Test(.slow, arguments: [false, true], [0, 10_000, 1_000_000])
-    func `a value leaves from its disk record unless a read permit was used`(_ hasUsedPermit: Bool, _ room: Int) {
+    @Test(.slow, arguments: [0, 10_000, 1_000_000])
+    func `a value leaves from its disk record`(_ room: Int) {
         let (sink, worker) = (Sink(room: room), TestWorker(clusterVersion: .third, disk: TestDisk()))
         let client = TestClient(worker)
         worker.plane.valueSender = sink
         #expect(client.ask("set large 5 0 20000\r\n\(Self.value)\r\n") == "STORED\r\n")
         worker.demote(["large"])
         #expect(client.ask("get large\r\n") == "")
-        if hasUsedPermit { worker.turn.permittedUntil = worker.now.instant }
         #expect(worker.finishDiskReads() == 1)
-        #expect(sink.calls == (hasUsedPermit ? 0 : 1))
+        #expect(sink.calls == 1)
         let isWhole =
             sink.taken + client.session.output.array() == Array("VALUE large 5 20000\r\n\(Self.value)\r\nEND\r\n".utf8)
         #expect(isWhole)
     }
 
-    /// The earlier reply may come from a replica, whose read permit is checked only at the end of the iteration.
+    /// The earlier reply's lease is checked only at the end of the iteration.
     @Test func `an earlier reply does not leave with a large value`() {
         let sink = Sink(room: .max)
         let rest = client(sink).ask("get small large\r\n")

@@ -351,3 +351,11 @@ final class TestClient {
         return take()
     }
 }
+
+extension GatewayLink {
+    /// A link in a cluster without a key.
+    static func keyless(_ number: UInt32) -> GatewayLink {
+        let hello = Hello(clusterName: "c", node: NodeID(high: 9, low: 9), generation: 1, lane: .gateway, worker: 0)
+        return GatewayLink(number: number, hello, access: GatewayAccess(nil), itemBytesMax: 1 << 20)
+    }
+}

@@ -70,6 +70,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     @Reported package var evictedSeconds: UInt64 = 0
     @Reported package var hits: UInt64 = 0
     @Reported package var misses: UInt64 = 0
+    /// Of `hits` and `misses`, those from this node's near cache without a round trip; nil if there were none.
+    package var localReads: UInt64?
     /// In microseconds.
     @Reported package var bounds: [UInt64] = []
     @Reported package var latencies: [Latency] = []
@@ -139,7 +141,7 @@ package struct Rates: Codable, Hashable, Sendable {
     package var diskWrittenBytes: Double?
     /// Bytes that gateways' near caches kept off the network; nil if there have never been any.
     package var nearSavedBytes: Double?
-    /// Of `reads`, those that gateways answered by themselves; nil if there have never been any.
+    /// Of `reads`, those that gateways and nodes answered from their near caches; nil if there have never been any.
     package var localReads: Double?
 
     package init() {}
@@ -157,12 +159,15 @@ package struct Rates: Codable, Hashable, Sendable {
         evictions = rate(old.evictions, new.evictions)
         processor = rate(old.processorMicroseconds, new.processorMicroseconds) / 1e6
         var (hits, misses) = (rate(old.hits, new.hits), rate(old.misses, new.misses))
+        localReads = new.localReads.map { rate(old.localReads ?? 0, $0) }
         if let before = old.gateways, let after = new.gateways {
             let (found, missed) = (rate(before.hits, after.hits), rate(before.misses, after.misses))
             (hits, misses, reads) = (hits + found, misses + missed, reads + found + missed)
             writes += rate(before.writes, after.writes)
             if let saved = after.savedBytes, saved > 0 { nearSavedBytes = rate(before.savedBytes ?? 0, saved) }
-            if let local = after.localReads, local > 0 { localReads = rate(before.localReads ?? 0, local) }
+            if let local = after.localReads, local > 0 {
+                localReads = (localReads ?? 0) + rate(before.localReads ?? 0, local)
+            }
             errors += rate(before.errors, after.errors)
             for (bucket, count) in zip(buckets.indices, zip(before.counts, after.counts).map(rate)) {
                 buckets[bucket] += count

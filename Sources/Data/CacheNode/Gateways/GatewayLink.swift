@@ -19,10 +19,10 @@ package struct GatewayLink: Sendable {
 
     package let number: UInt32
     /// Who opened the link. Its next link replaces this one, and the gateway resends the unread requests.
-    package let caller: (gateway: NodeID, worker: UInt8)
+    package let caller: GatewayCaller
     package let isRelayed: Bool
     private let callSerial: UInt64
-    private let access: GatewayAccess
+    let access: GatewayAccess
     private let supportedVersion: ClusterVersion
     private let frameBytesMax: Int
     /// The rest of a frame that is too long.
@@ -32,7 +32,7 @@ package struct GatewayLink: Sendable {
 
     package init(number: UInt32, _ hello: Hello, access: GatewayAccess, itemBytesMax: Int) {
         self.number = number
-        caller = (hello.node, hello.worker)
+        caller = GatewayCaller(gateway: hello.node, keyID: access.keyID, worker: hello.worker)
         (isRelayed, callSerial) = (hello.isRelayed, hello.callSerial)
         self.access = access
         supportedVersion = hello.supportedVersion
@@ -40,7 +40,9 @@ package struct GatewayLink: Sendable {
         frameBytesMax = max(itemBytesMax, 6 * Slice.count) + Self.headBytes
     }
 
-    package var peer: PeerNumber { PeerNumber(number | Self.peerBit) }
+    package var peer: PeerNumber { Self.peer(ofLink: number) }
+
+    static func peer(ofLink number: UInt32) -> PeerNumber { PeerNumber(number | peerBit) }
 
     /// Whether the same caller opened this link before another one. It was then delayed in a relay, and is refused.
     package func isOlder(than other: GatewayLink, rules: ClusterRules = .all) -> Bool {
@@ -101,9 +103,9 @@ package struct GatewayLink: Sendable {
             if consumed >= expected { expected = consumed + plane.expect(rest) }
             consumed += count
             if kind == .request {
-                try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
+                try plane.receive(request: body, on: self, &turn)
             } else if kind != .topologyRequest {
-                try plane.receive(kind, body, ofGateway: access, from: peer, link: number, &turn)
+                try plane.receive(kind, body, on: self, &turn)
             } else {
                 let request = try TopologyRequest(body)
                 report = request.report ?? report
@@ -125,7 +127,7 @@ package struct GatewayLink: Sendable {
             var removal = ByteBuffer()
             RequestFrame(id: 0, epoch: frame.epoch, verb: .discard, key: frame.key).append(to: &removal)
             let body = UnsafeRawBufferPointer(rebasing: removal.bytes[Frame.headerBytes...])
-            try plane.receive(request: body, ofGateway: access, from: peer, link: number, &turn)
+            try plane.receive(request: body, on: self, &turn)
             withExtendedLifetime(removal) {}
         }
         turn.send(to: .link(number)) { ResponseFrame(id: frame.id, reply: .tooLarge).append(to: &$0) }

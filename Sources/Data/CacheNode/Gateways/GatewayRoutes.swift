@@ -86,8 +86,7 @@ struct GatewayRoutes {
             clients: clients,
             clusterVersion: clusterVersion,
             replicas: ownerCount - 1,
-            // A replica has no link on which it could respond to a gateway unasked.
-            needsPrimaryResponses: true,
+            needsPrimaryResponses: clusterVersion < .fifth,
             isCutOff: isCutOff,
             lacksQuorum: lacksQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,

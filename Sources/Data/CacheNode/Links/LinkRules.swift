@@ -34,8 +34,6 @@ package struct LinkRules: Sendable {
     /// How long a connection stays open after gossip has removed its member. A node that left gracefully can still
     /// deliver its last responses, so that no write has an unknown outcome.
     package static let farewellMilliseconds: UInt64 = 300
-    /// A node that pauses for this long may not have noticed that it lost its lease.
-    package static let pauseMilliseconds: UInt64 = 50
 
     /// The consequence of a connection opening or closing.
     package enum Change: Hashable, Sendable {
@@ -375,22 +373,16 @@ package struct LinkRules: Sendable {
 
     // MARK: - Pauses
 
-    /// Whether a thread's unsent replies may be stale, because its lease or a read permit expired during the event-loop
-    /// iteration. If so, it must close the client and node connections that would carry them.
+    /// Whether a thread's unsent replies may be stale, because its lease expired during the event-loop iteration. If so,
+    /// it must close the client and node connections that would carry them.
+    ///
+    /// A lease that was given up or voided since does not count, because the requests were read before that. So neither a stop
+    /// nor a step of the wall clock closes a connection.
     ///
     /// - Parameters:
-    ///   - leaseUntil: the lease's current expiry, which may have moved to an earlier time.
-    ///   - permittedUntil: when the read permits expire that the iteration used.
-    ///   - usedLease: false if the iteration only forwarded requests, which needs no lease.
-    package static func areAnswersOutdated(
-        turnBegan: Instant,
-        now: Instant,
-        leaseUntil: Instant,
-        permittedUntil: Instant,
-        usedLease: Bool = true
-    ) -> Bool {
-        if now >= permittedUntil { return true }
-        guard usedLease, now >= leaseUntil else { return false }
-        return turnBegan < leaseUntil || now.milliseconds(since: turnBegan) >= pauseMilliseconds
+    ///   - usedLeaseUntil: see `Turn`; nil if the iteration only forwarded requests.
+    ///   - leaseUntil: the lease's current expiry.
+    package static func areAnswersOutdated(now: Instant, usedLeaseUntil: Instant?, leaseUntil: Instant) -> Bool {
+        usedLeaseUntil.map { now >= max($0, leaseUntil) } ?? false
     }
 }

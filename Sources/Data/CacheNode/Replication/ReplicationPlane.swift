@@ -213,15 +213,18 @@ package struct ReplicationPlane: ~Copyable {
 
     // MARK: - Read permits
 
-    private func requestReads(_ turn: inout Turn) {
+    private mutating func requestReads(_ turn: inout Turn) {
         let now = turn.now.instant
         var primaries: Set<NodeSlot> = []
         shards.withEach { primaries.formUnion($0.beginReadRequest(now: now)) }
+        // The idle interval is longer than a permit.
+        if !primaries.isEmpty { noteWorkers(activeAt: now) }
         for primary in primaries.sorted() { reportApplied(to: primary, askedAt: now, &turn) }
     }
 
     private func reportApplied(to primary: NodeSlot, askedAt: Instant?, _ turn: inout Turn) {
-        let request = ReadRequest(askedAt: askedAt, appliedIndex: applied.index, branch: applied.branch)
+        var request = ReadRequest(askedAt: askedAt, appliedIndex: applied.index, branch: applied.branch)
+        request.milliseconds = UInt16(clamping: configuration.readMilliseconds)
         turn.signals.append(.readRequest(request, to: primary))
     }
 
@@ -231,7 +234,7 @@ package struct ReplicationPlane: ~Copyable {
         let now = turn.now
         var settled = UInt64.max
         for index in 0..<shards.count {
-            let version = shards.withShard(index) { $0.permitReads(at: slot, appliedIndex: request.appliedIndex, now) }
+            let version = shards.withShard(index) { $0.permitReads(at: slot, request, now) }
             guard let version else { return }
             settled = min(settled, version)
         }

@@ -64,7 +64,12 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         requests = OpenRequests(configuration, firstUse: firstUse)
         records = RecordReads(configuration)
         deletes = DeleteKeeper(keptDeletes, topology: routes.topology, rules: configuration.rules)
-        forwarder = Forwarder(worker: worker, rules: configuration.rules, topology: routes.topology)
+        forwarder = Forwarder(
+            worker: worker,
+            isGateway: shards == nil,
+            rules: configuration.rules,
+            topology: routes.topology
+        )
         near = NearCache(configuration)
         outages = OutageWatch(rules: configuration.rules)
         self.routes = routes
@@ -176,8 +181,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
         if case .done(let outcome) = execution {
-            let isFromDisk = turn.diskRecord?.item.hash == hash && turn.permittedUntil == .distantFuture
-            request.pointee.executeHere(isFromDisk: isFromDisk)
+            request.pointee.executeHere(isFromDisk: turn.diskRecord?.item.hash == hash)
             // The outcome may point into the shard.
             finish(id, request, ReplyView(outcome), &delegate, turn.now)
         }

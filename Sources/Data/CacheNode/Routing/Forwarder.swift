@@ -13,6 +13,7 @@ struct Forwarder<Tag>: ~Copyable {
 
     private let inPlace = InPlace()
     private let worker: UInt16
+    private let isGateway: Bool
     private let endsByTimeout: Bool
     private var clocks = PrimaryClocks()
     /// The last request id assigned. Other workers and nodes start from different values.
@@ -22,8 +23,8 @@ struct Forwarder<Tag>: ~Copyable {
     /// Until then no replica is asked for a read, or responds to a write, because one was silent.
     private var answerableFrom = Instant(nanoseconds: 0)
 
-    init(worker: UInt16, rules: ReplicationRules, topology: Topology) {
-        self.worker = worker
+    init(worker: UInt16, isGateway: Bool, rules: ReplicationRules, topology: Topology) {
+        (self.worker, self.isGateway) = (worker, isGateway)
         endsByTimeout = rules.writesAreOverdueAtTimeout
         restartRequestIDs(topology)
     }
@@ -76,11 +77,16 @@ struct Forwarder<Tag>: ~Copyable {
         _ turn: inout Turn
     ) {
         let now = turn.now.instant
-        let isAnswerable =
-            routes.mayReplicasRespond && request.pointee.isNonIdempotent && !request.pointee.mayBeDone
-            && worker < UInt16(UInt8.max) && trustsReplicas(now)
-        let epoch = routes.epoch(of: request.pointee.slice)
-        request.pointee.address(to: peer, id: id, epoch: epoch, replyWorker: isAnswerable ? UInt8(worker) : nil, now)
+        let slice = request.pointee.slice
+        var answerableTo: UInt8 = 0
+        if request.pointee.isNonIdempotent, !request.pointee.mayBeDone, trustsReplicas(now) {
+            if isGateway {
+                answerableTo = routes.replicaTag(of: slice, beside: peer)
+            } else if routes.mayReplicasRespond, worker < UInt16(UInt8.max) {
+                answerableTo = UInt8(worker) + 1
+            }
+        }
+        request.pointee.address(to: peer, id: id, epoch: routes.epoch(of: slice), answerableTo: answerableTo, now)
         if request.pointee.isRemembered { sign(request, turn.context) }
         if request.pointee.hasAbandonableTime {
             request.pointee.setAbandonableTime(at: peer, &clocks, endsByTimeout: endsByTimeout, now)

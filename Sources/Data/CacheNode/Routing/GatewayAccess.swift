@@ -12,6 +12,8 @@ package struct GatewayAccess: Hashable, Sendable {
 
     /// By number; nil for all.
     let tenants: [UInt32]?
+    /// See `GatewayCaller`.
+    let keyID: UInt64
     private let rights: Rights
     /// The key has `*`, which lets a client without a tenant flush all tenants.
     private let flushesTenants: Bool
@@ -19,13 +21,14 @@ package struct GatewayAccess: Hashable, Sendable {
     /// - Parameter key: nil in a cluster without a key, where whoever reaches a node may do everything.
     package init(_ key: GatewayKey?) {
         tenants = key?.tenants?.map { $0.map(StoredKey.number(ofTenant:)) ?? 0 }
+        keyID = key.map { KeyHash.hash($0.material) } ?? 0
         rights = key?.rights ?? .all
         flushesTenants = key != nil && tenants == nil
     }
 
     /// Returns whether the request is allowed, and removes from it what only a node may ask for.
     func admit(_ frame: inout RequestFrame) -> Bool {
-        frame.answerableTo = 0
+        if frame.id & RequestFrame.flushBit != 0 { frame.answerableTo = 0 }
         if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
         if frame.verb == .flush, frame.flags & FlushScope.filterFlag != 0 { return false }

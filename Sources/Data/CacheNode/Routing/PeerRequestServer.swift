@@ -7,8 +7,10 @@ struct RemoteCaller {
     let peer: PeerNumber
     /// Where the response goes.
     let link: UInt32
-    /// Set for a gateway. Its requests are counted and sampled here, because it is no member. It outlives the router.
+    /// Set if the requests are sampled here: a gateway's, and any holder's local reads. It outlives the router.
     var sampler: UnsafeMutablePointer<RequestSampler>?
+    /// Nil for a member, which counts its requests itself.
+    var gateway: GatewayCaller?
 }
 
 /// Executes the requests that peers and gateways forward to this node, and sends the responses.
@@ -65,7 +67,7 @@ struct PeerRequestServer {
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) -> Obstacle? {
-        switch execute(frame, hash: hash, from: caller.peer, link: caller.link, routes, &counters, &turn) {
+        switch execute(frame, hash: hash, for: caller, routes, &counters, &turn) {
         case .served(let served): count(served, frame, caller, &counters)
         case .refused: break
         case .waits(let obstacle): return obstacle
@@ -112,13 +114,12 @@ struct PeerRequestServer {
     private func execute(
         _ frame: RequestFrame,
         hash: UInt64,
-        from peer: PeerNumber,
-        link: UInt32,
+        for caller: RemoteCaller,
         _ routes: borrowing RouteTable,
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) -> Service {
-        let slice = Slice.index(of: hash)
+        let (slice, peer, link) = (Slice.index(of: hash), caller.peer, caller.link)
         guard let shards else {
             redirect(frame.id, slice: slice, hint: .none, link, routes, &turn)
             return .refused
@@ -183,6 +184,7 @@ struct PeerRequestServer {
             hash: hash,
             origin: Origin(worker: worker, link: link, id: frame.id),
             from: peer,
+            gateway: caller.gateway,
             &turn
         )
         switch execution {
@@ -338,6 +340,13 @@ struct PeerRequestServer {
                 ResponseFrame(id: completion.origin.id, completion.reply.head, value: value).append(to: &buffer)
             }
         }
+    }
+
+    /// Responds to a gateway's write as its replica. The gateway retries at the primary if this is left out.
+    func complete(_ completion: Turn.Completion, onGatewayLink link: UInt32, _ turn: inout Turn) {
+        // The gateway's writes come through other nodes, so not reading from it would not bound the link's backlog.
+        guard turn.backlog.bytes(for: GatewayLink.peer(ofLink: link)) < 2 * buffers.responseBacklogBytes else { return }
+        turn.send(to: .link(link)) { ResponseFrame(id: completion.origin.id, completion.reply.head).append(to: &$0) }
     }
 
     /// Refuses a request for a slice that is not served here, and names the primary: by the shard's hint, or by the topology.

@@ -5,7 +5,7 @@ import PeerProtocol
 enum RequestState {
     /// It took effect here and waits for replicas; the shard answers.
     case executing
-    /// It is being answered from a disk record, under this node's lease and no read permit.
+    /// It is being answered from a disk record.
     case readFromDisk
     /// It was sent to another node.
     case forwarded(to: PeerNumber)
@@ -128,6 +128,8 @@ struct PendingRequest<Tag> {
     func currentFrame(sentAt: UInt64?, _ context: Context) -> RequestFrame {
         var frame = decodedFrame
         frame.sentAt = sentAt ?? 0
+        // The near cache spares the network only. A shard that holds the reply back would omit the value too.
+        if sentAt == nil, frame.validation != nil { (frame.unique, frame.flags) = (0, 0) }
         if sentAt == nil || (substitute != .execute && substitute != .deleteKey) { frame.abandonableAt = 0 }
         if isKept {
             frame.abandonedAgeMilliseconds = UInt32(clamping: context.latestInstant.milliseconds(since: since) + 1)
@@ -182,7 +184,7 @@ struct PendingRequest<Tag> {
         }
     }
 
-    /// Whether its value may leave before the end of the event-loop iteration, which checks the read permits.
+    /// Whether its value may leave before the end of the event-loop iteration.
     var maySendAtOnce: Bool {
         switch state {
         case .forwarded, .readFromDisk: true
@@ -196,14 +198,14 @@ struct PendingRequest<Tag> {
 
     /// Prepares the frame for one attempt at `peer`.
     ///
-    /// - Parameter replyWorker: the worker that a replica may respond to directly; nil if only the primary may respond.
+    /// - Parameter answerableTo: see `RequestFrame`.
     @inline(__always)
-    mutating func address(to peer: PeerNumber, id: UInt64, epoch known: UInt32, replyWorker: UInt8?, _ now: Instant) {
+    mutating func address(to peer: PeerNumber, id: UInt64, epoch known: UInt32, answerableTo: UInt8, _ now: Instant) {
         state = .forwarded(to: peer)
         sentAt = now
-        isAnswerable = replyWorker != nil
+        isAnswerable = answerableTo != 0
         bytes.storeBytes(of: id.littleEndian, toByteOffset: RequestFrame.idOffset, as: UInt64.self)
-        bytes[RequestFrame.answerableOffset] = replyWorker.map { $0 + 1 } ?? 0
+        bytes[RequestFrame.answerableOffset] = answerableTo
         bytes.storeBytes(of: max(known, epoch).littleEndian, toByteOffset: RequestFrame.epochOffset, as: UInt32.self)
     }
 

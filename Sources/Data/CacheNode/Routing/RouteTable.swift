@@ -39,6 +39,9 @@ struct RouteTable: ~Copyable {
     /// Whether it is connected to every member of the topology, so that any replica can reply on a primary's behalf.
     private(set) var areAllConnected = false
 
+    /// The `Requester.shortTag` of each member by its number, and 0 for other numbers.
+    private var shortTags: [UInt8] = []
+
     /// Whether any topology so far has named this node as a primary.
     private(set) var hasBeenPrimary = false
     /// How many routes it has derived so far.
@@ -46,6 +49,14 @@ struct RouteTable: ~Copyable {
 
     /// Whether a replica may respond to a write in the primary's place.
     var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
+
+    /// A gateway's `RequestFrame.answerableTo`: the slice's other owner, if there is one and it is connected.
+    func replicaTag(of slice: Int, beside primary: PeerNumber) -> UInt8 {
+        guard topology.ownerCount == 2, !topology.needsPrimaryResponses else { return 0 }
+        let first = topology.desired[2 * slice]
+        let replica = first == primary ? topology.desired[2 * slice + 1] : first
+        return canAsk(replica) && Int(replica.value) < shortTags.count ? shortTags[Int(replica.value)] : 0
+    }
 
     /// Whether there are replicas that can answer for a silent primary.
     var hasFailoverReads: Bool { topology.clusterVersion > .first && topology.ownerCount > 1 }
@@ -62,6 +73,7 @@ struct RouteTable: ~Copyable {
         routes = .allocate(capacity: Slice.count)
         routes.initialize(repeating: Route(primary: .none, epoch: 0), count: Slice.count)
         refresh(0..<Slice.count)
+        refreshTags()
     }
 
     deinit {
@@ -128,7 +140,9 @@ struct RouteTable: ~Copyable {
         } else {
             refresh(0..<Slice.count)
         }
-        if topology.peers != old.peers || own != old.own || !areAllConnected { refreshConnected() }
+        let hasNewPeers = topology.peers != old.peers
+        if hasNewPeers { refreshTags() }
+        if hasNewPeers || own != old.own || !areAllConnected { refreshConnected() }
     }
 
     mutating func connect(_ peer: PeerNumber) {
@@ -180,6 +194,13 @@ struct RouteTable: ~Copyable {
             for owner in topology.desiredOwners(of: slice) where readers.contains(owner) {
                 routes[slice].zoneReplica = owner
             }
+        }
+    }
+
+    private mutating func refreshTags() {
+        shortTags = Array(repeating: 0, count: Int(topology.peers.last?.number.value ?? 0) + 1)
+        for peer in topology.peers {
+            shortTags[Int(peer.number.value)] = Requester.shortTag(Requester.tag(of: peer.nodeGeneration))
         }
     }
 

@@ -19,15 +19,17 @@ struct RoutedRequest<Details> {
     var next: Int32 = -1
     /// Whether it is a read that changes nothing and is answered from the item alone.
     let isPlainRead: Bool
+    /// Whether it is a plain read that a replica or a holder may answer: it does not concern the primary's record of accesses.
+    let mayReadCopy: Bool
     let details: Details
 
     @inline(__always)
-    init(_ frame: RequestFrame, isPlainRead: Bool, _ details: Details) {
+    init(_ frame: RequestFrame, isPlainRead: Bool, concernsAccesses: Bool = false, _ details: Details) {
         let hash = KeyHash.hash(frame.key)
         self.frame = frame
         self.hash = hash
         slice = Int32(truncatingIfNeeded: Slice.index(of: hash))
-        self.isPlainRead = isPlainRead
+        (self.isPlainRead, mayReadCopy) = (isPlainRead, isPlainRead && !concernsAccesses)
         self.details = details
     }
 }

@@ -29,6 +29,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private let grants: GrantServer?
     /// Whether `readLocally` may answer.
     let readsLocally: Bool
+    /// The number of each gateway's link to this worker.
+    var gatewayLinks: [GatewayCaller: UInt32] = [:]
     private var frames: FramePrefetcher<Delegate>
     private var coordinator: Coordinator<Delegate>
     private var sweeps: Sweeps
@@ -135,7 +137,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 let entry = keys + index
                 let slice = Int(entry.pointee.slice)
                 let role = coordinator.routes.role(in: slice)
-                let isHere = role == .primary || (role == .replica && entry.pointee.isPlainRead)
+                let isHere = role == .primary || (role == .replica && entry.pointee.mayReadCopy)
                 entry.pointee.shard = isHere ? Int32(truncatingIfNeeded: shards.index(of: slice)) : -1
             }
         }
@@ -144,15 +146,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Executes or forwards a prepared request; there must be room. The delegate gets its result, or suspends it.
     ///
-    /// - Parameters:
-    ///   - takesItem: whether the delegate can take a plain read's result by `hit` and `miss`, which is fastest.
-    ///   - mayReadReplica: whether such a read may be served from this node's replica.
+    /// - Parameter takesItem: whether the delegate can take a plain read's result by `hit` and `miss`, which is fastest.
     @inline(__always)
     mutating func submit(
         _ entry: Submitted,
         of caller: Delegate.Caller,
         takesItem: Bool,
-        mayReadReplica: Bool,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
@@ -163,12 +162,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         guard entry.pointee.shard >= 0, let shards else {
             let (slice, now) = (Int(entry.pointee.slice), turn.now.instant)
-            let peer = coordinator.destination(slice, isPlainRead: entry.pointee.isPlainRead, now)
+            let peer = coordinator.destination(slice, isPlainRead: entry.pointee.mayReadCopy, now)
             sendAway(entry, to: peer, caller, &delegate, &turn)
             return
         }
         if entry.pointee.isPlainRead, takesItem {
-            read(entry, shards, caller, mayReadReplica: mayReadReplica, &delegate, &turn)
+            read(entry, shards, caller, &delegate, &turn)
         } else {
             executeHere(entry, shards, caller, &delegate, &turn)
         }
@@ -208,13 +207,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         coordinator.requests.add(entry, caller, isExecuted: isExecuted, coordinator.routes, &delegate, now)
     }
 
-    /// A plain read of a slice that this node is the primary of: the answer goes from the item to the delegate.
+    /// A plain read of a slice that this node has: the answer goes from the item to the delegate.
     @inline(__always)
     private mutating func read(
         _ entry: Submitted,
         _ shards: LocalShards,
         _ caller: Delegate.Caller,
-        mayReadReplica: Bool,
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
@@ -223,9 +221,9 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let lookup = shard.pointee.lookUp(
             KeyRead(entry.pointee.frame, hash: entry.pointee.hash, slice: slice),
             as: .settledPrimary,
-            mayUsePermit: mayReadReplica && coordinator.routes.role(in: slice) == .replica,
+            mayUsePermit: coordinator.routes.role(in: slice) == .replica,
             &turn
-        ) { delegate.hit($0, isReplica: $1, entry, of: caller, now) }
+        ) { item, _ in delegate.hit(item, entry, of: caller, now) }
         switch lookup {
         case .hit:
             shards.unlock(index)
@@ -245,7 +243,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             suspend(entry, .awaitsItem, caller, &delegate, &turn)
         case .elsewhere:
             shards.unlock(index)
-            if mayReadReplica, coordinator.routes.role(in: slice) == .replica {
+            if coordinator.routes.role(in: slice) == .replica {
                 sendAway(entry, to: coordinator.routes.primary(of: slice), caller, &delegate, &turn)
             } else {
                 executeHere(entry, shards, caller, &delegate, &turn)
@@ -334,7 +332,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Local reads
 
-    /// Answers a prepared plain read at a gateway without a node, if it may. Returns whether it did.
+    /// Answers a prepared plain read from the near cache, if it may. Returns whether it did.
     ///
     /// - Parameter isShort: the caller has memory for tiny values only.
     @inline(never)
@@ -345,6 +343,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) -> Bool {
+        if coordinator.routes.role(in: Int(entry.pointee.slice)) == .primary { return false }
         if coordinator.deletes.mayHoldBack, configuration.rules.localReadsAwaitKeptDeletes,
             coordinator.deletes.holdsBack(entry.pointee.frame.key)
         {
@@ -381,7 +380,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
     }
 
-    /// A gateway's `leaseRequest` or `grantRequest` frame.
+    /// A holder's `leaseRequest` or `grantRequest` frame.
     mutating func serveLocal(
         _ kind: Frame.Kind,
         _ body: UnsafeRawBufferPointer,
@@ -536,6 +535,10 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Completes a write that waited for its replicas. It is either replicated, or its outcome is unknown.
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
+        if let gateway = completion.gateway {
+            if let link = gatewayLinks[gateway] { server.complete(completion, onGatewayLink: link, &turn) }
+            return
+        }
         let origin = completion.origin
         if origin.link == 0, Sweeps.isSweep(origin.id) {
             if let notice = HolderNotice(completion) { return take(notice, &delegate, &turn) }

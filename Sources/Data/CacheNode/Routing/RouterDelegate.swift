@@ -21,8 +21,8 @@ protocol RouterDelegate: ~Copyable {
 
     // MARK: Requests that end during `submit`
 
-    /// A plain read found its item. A replica's must not leave the node before the turn ends: see `Turn.permittedUntil`.
-    mutating func hit(_ item: ItemView, isReplica: Bool, _ request: Submitted, of caller: Caller, _ now: Now)
+    /// A plain read found its item.
+    mutating func hit(_ item: ItemView, _ request: Submitted, of caller: Caller, _ now: Now)
     /// A plain read found nothing.
     ///
     /// - Parameter head: the miss with its bound, for a cache-aside key.

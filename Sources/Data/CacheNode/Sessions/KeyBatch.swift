@@ -166,6 +166,7 @@ struct KeyBatch: ~Copyable {
                     value: request.value(in: bytes)
                 ),
                 isPlainRead: RequestFrame.isPlainRead(verb, request.parameters.options),
+                concernsAccesses: verb == .metaGet && ReplyFormat(request, in: bytes).concernsAccesses,
                 KeyDetails(
                     start: offset,
                     end: offset &+ length,

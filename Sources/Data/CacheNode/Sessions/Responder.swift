@@ -89,11 +89,11 @@ struct Responder: ~Copyable, RouterDelegate {
     // MARK: - Requests that end at once
 
     @inline(__always)
-    func hit(_ item: ItemView, isReplica: Bool, _ entry: Submitted, of caller: Caller, _ now: Now) {
+    func hit(_ item: ItemView, _ entry: Submitted, of caller: Caller, _ now: Now) {
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         counts(in: storage).pointee.getHits &+= 1
         if recorder.isOn { record(.hit(item), entry, of: caller) }
-        if item.value.count >= Self.sentBytesMin, !isReplica, send(item, entry, caller, now) { return }
+        if item.value.count >= Self.sentBytesMin, send(item, entry, caller, now) { return }
         let key = entry.pointee.frame.key
         switch entry.pointee.details.format.style.language {
         case .text:

@@ -277,7 +277,7 @@ struct SessionDispatcher: ~Copyable {
                 return true
             }
         }
-        if router.readsLocally, entry.pointee.isPlainRead, !entry.pointee.details.format.concernsAccesses,
+        if router.readsLocally, entry.pointee.mayReadCopy,
             router.readLocally(
                 entry,
                 of: .passUnretained(session),
@@ -293,7 +293,6 @@ struct SessionDispatcher: ~Copyable {
             entry,
             of: .passUnretained(session),
             takesItem: !session.hasPlaces,
-            mayReadReplica: entry.pointee.details.format.style.language == .text,
             &responder,
             &turn
         )

@@ -31,14 +31,15 @@ extension Metrics {
             "Connections of this gateway's workers that a node closed during the handshake.",
             facts.refusalsByNodes
         )
-        nearCache(facts, limitBytes: configuration.dataPlane.near.memoryBytes * configuration.workers, &page)
+        nearCache(facts, configuration, &page)
         traffic(facts, &page)
         page.add(shared.openMisses.statistics(now: SystemClock.monotonic()))
         process(allowedBytes: HostFacts.current(environment: [:]).memoryBytes, &page)
         return page.text
     }
 
-    private static func nearCache(_ facts: NodeStatistics, limitBytes: Int, _ page: inout Page) {
+    static func nearCache(_ facts: NodeStatistics, _ configuration: RuntimeConfiguration, _ page: inout Page) {
+        let limitBytes = configuration.dataPlane.near.memoryBytes * configuration.workers
         page.counter("henge_near_hits_total", "Reads whose value came from the near cache.", facts.commands.nearHits)
         page.counter(
             "henge_near_saved_bytes_total",
@@ -68,12 +69,12 @@ extension Metrics {
         page.gauge("henge_near_limit_bytes", "The size of the near cache, in bytes.", UInt64(limitBytes))
         page.counter(
             "henge_local_reads_total",
-            "Reads that this gateway answered without a node.",
+            "Reads that were answered from the near cache without a round trip.",
             facts.commands.localReads
         )
         page.counter(
             "henge_local_reads_unleased_total",
-            "Reads of granted keys that went to a node, because this gateway had no lease.",
+            "Reads of granted keys that went to a node for lack of a lease.",
             facts.commands.unleasedReads
         )
     }
@@ -83,7 +84,7 @@ extension Metrics {
         let commands = facts.commands
         page.counter(
             "henge_gateway_saved_bytes_total",
-            "Bytes of values that this node did not send, because a gateway's near cache had them.",
+            "Bytes of values that this node did not send, because a near cache had them.",
             facts.shards.omittedBytes
         )
         page.gauge("henge_gateways", "Gateways that are connected to this node.", UInt64(statistics.gateways))
@@ -136,19 +137,19 @@ extension Metrics {
         )
         page.gauge(
             "henge_local_holders",
-            "Links of gateways that have asked for a lease in the last minute.",
+            "Links of gateways and nodes that have asked for a lease in the last minute.",
             UInt64(holders.holders)
         )
         page.counter("henge_local_grants_total", "Grants for local reads that were given or renewed.", shards.grants)
         page.counter("henge_local_revocations_total", "Keys whose grants were revoked.", shards.revocations)
         page.counter(
             "henge_local_waits_total",
-            "Attempts that waited for gateways to give up a key.",
+            "Attempts that waited for holders to give up a key.",
             shards.holderWaits
         )
         page.counter(
             "henge_local_long_waits_total",
-            "Keys whose writes waited over 20 ms, until the lease of a silent gateway had ended.",
+            "Keys whose writes waited over 20 ms, until the lease of a silent holder had ended.",
             shards.longHolderWaits
         )
         let (overflows, suspensions) = ("henge_local_overflows_total", "henge_local_suspensions_total")

@@ -62,6 +62,7 @@ enum Metrics {
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.statistics, facts, &page)
+        if shared.configuration.dataPlane.near.memoryBytes > 0 { nearCache(facts, shared.configuration, &page) }
         page.add(prediction)
         page.add(reservations: shared.reservationReports)
         page.add(shared.cacheAsideReports)

@@ -103,7 +103,7 @@ final class GatewayConnections {
             access: GatewayAccess(arriving.key),
             itemBytesMax: worker.shared.configuration.itemBytesMax
         )
-        let present = connections.values.first { $0.link.caller == link.caller && $0.key == arriving.key }
+        let present = connections.values.first { $0.link.caller == link.caller }
         let isLate = present.map { link.isOlder(than: $0.link) } ?? false
         if let present, !isLate { close(present) }
         let connection = GatewayConnection(arriving, link: link, table: self)
@@ -113,6 +113,7 @@ final class GatewayConnections {
         guard connection.registration != nil, !isLate, worker.shared.gateways.admits(arriving.key) else {
             return close(connection)
         }
+        worker.open(link)
         connection.output.append { worker.hello.append(to: &$0) }
         touch(connection)
         take(connection)
@@ -137,6 +138,7 @@ final class GatewayConnections {
         if let registration = connection.registration.take() { worker.loop.remove(registration) }
         Socket.close(connection.descriptor)
         feed.end(connection.link.number)
+        worker.close(connection.link)
         noteBacklog(0, of: connection)
         worker.shared.gateways.linkCount.subtract(1, ordering: .relaxed)
         count(connection.link, change: -1)

@@ -462,6 +462,7 @@ final class LinkTable {
 
     private func put(_ bytes: UnsafeRawBufferPointer, on link: Link, _ isUrgent: Bool) {
         link.output.pointee.append(bytes)
+        stalls.note(bytes, for: link)
         if isUrgent {
             urgentBytes += bytes.count
             touch(link)
@@ -488,12 +489,15 @@ final class LinkTable {
 
     /// The same for a turn that `hasManyBytes`, before the end of the iteration. `reportBacklogs` must follow.
     func sendEarly(_ turn: inout Turn) {
-        if let link = turn.sends.first.flatMap({ link(for: $0.target) }), let block = turn.takeBlock() {
-            urgentBytes += block.count
-            link.output.pointee.append(block: block)
+        let link = turn.sends.last.flatMap { self.link(for: $0.target) }
+        let start = link == nil ? nil : turn.removeBlock()
+        send(turn)
+        if let link, let start {
+            urgentBytes += turn.bytes.count - start
+            stalls.note(UnsafeRawBufferPointer(rebasing: turn.bytes.bytes[start...]), for: link)
+            link.output.pointee.append(block: turn.takeBytes(), from: start)
             touch(link)
         }
-        send(turn)
         turn.removeFrames()
     }
 

@@ -40,8 +40,8 @@ struct TransmitQueue: ~Copyable {
     @inline(__always)
     mutating func trim(to bytes: Int) { if last.buffer.isEmpty { last.buffer.removeAll(shrinkingTo: bytes) } }
 
-    /// Appends whole frames without copying them.
-    mutating func append(block bytes: consuming ByteBuffer) {
+    /// Appends the whole frames from `start` on without copying them.
+    mutating func append(block bytes: consuming ByteBuffer, from start: Int = 0) {
         if !last.isEmpty {
             let block = Block()
             swap(&block.bytes, &last)
@@ -49,6 +49,7 @@ struct TransmitQueue: ~Copyable {
             full.append(block)
         }
         last.buffer = bytes
+        if start > 0 { last.consume(start, compacts: false) }
     }
 
     /// Sends as much as the kernel takes. `all` leaves frames behind only while the handshake of `encryption` is not

@@ -1,5 +1,6 @@
 import CacheNode
 import ClusterCore
+import PeerProtocol
 import Reactor
 
 /// Checks the links of one thread that have sent lately, and names the members from which no acknowledgement comes.
@@ -8,7 +9,7 @@ struct StallWatch {
     struct Mark {
         /// Above 0 while the link is watched.
         fileprivate var checksLeft: UInt8 = 0
-        /// Checks since the first send after the last read; nil without such a send.
+        /// Checks since the first frame after the last read that expects a response; nil without such a frame.
         fileprivate var unansweredChecks: UInt8?
 
         mutating func noteRead() { unansweredChecks = nil }
@@ -18,18 +19,25 @@ struct StallWatch {
     private static let checksPerSend: UInt8 = 5
     private static let unansweredChecksMax: UInt8 = 3
 
-    /// A gateway gets a response to everything, and only its absence shows that large responses are lost.
+    /// Only the absence of responses shows a gateway that large ones are lost.
     private let expectsResponses: Bool
     private var links: [Link] = []
     private(set) var nextDeadline = Instant.distantFuture
 
     init(expectsResponses: Bool) { self.expectsResponses = expectsResponses }
 
+    /// The response to a write may come from its replica instead.
+    @inline(__always)
+    func note(_ frame: UnsafeRawBufferPointer, for link: Link) {
+        guard expectsResponses, link.stallMark.unansweredChecks == nil, !RequestFrame.isAnswerable(frame: frame) else {
+            return
+        }
+        link.stallMark.unansweredChecks = 0
+    }
+
     @inline(__always)
     mutating func noteSend(on link: Link, now: @autoclosure () -> Instant) {
-        let mark = link.stallMark
-        link.stallMark = Mark(checksLeft: Self.checksPerSend, unansweredChecks: mark.unansweredChecks ?? 0)
-        guard mark.checksLeft == 0 else { return }
+        guard exchange(&link.stallMark.checksLeft, with: Self.checksPerSend) == 0 else { return }
         if links.isEmpty { nextDeadline = now().advanced(byMilliseconds: PathFinder.stallCheckMilliseconds) }
         links.append(link)
     }
@@ -42,7 +50,7 @@ struct StallWatch {
             if Socket.isStalled(link.descriptor) {
                 stalled.append(link.peer)
             } else {
-                if expectsResponses, unanswered == Self.unansweredChecksMax { stalled.append(link.peer) }
+                if unanswered == Self.unansweredChecksMax { stalled.append(link.peer) }
                 link.stallMark.checksLeft -= 1
             }
         }

@@ -326,9 +326,7 @@ extension World {
         guard let session = client.session, let process = client.process else { return }
         if !session.output.isEmpty {
             if !session.discardsReplies, areAnswersOutdated(process) {
-                // The iteration may have used the read permit of any slice.
-                let hasUsedPermit = process.threads.contains { $0.turn.permittedUntil != .distantFuture }
-                let request = FailedRequest(sentAt: time, coordinator: process.node, keys: hasUsedPermit ? nil : [])
+                let request = FailedRequest(sentAt: time, coordinator: process.node, keys: [])
                 judgeFailure(.errorInFault, request, "\(process.node.name) closed a connection")
                 return shutDown(client, process)
             }

@@ -13,6 +13,12 @@ extension ReplicationControl {
     }
 
     static let localReads: [ReplicationControl] = [
+        ReplicationControl(
+            "writesRevokeNodesGrants",
+            NodeRules(.without(\.writesRevokeGrants)),
+            breaks: .nothingStale,
+            in: "nodes=3 clients=12 readers=8 nodeLocalReads=true; run 1000"
+        ),
         .init("writesRevokeGrants", \.writesRevokeGrants, breaks: .nothingStale, in: .write),
         .init("writesAwaitHolders", \.writesAwaitHolders, breaks: .nothingStale, in: .cutOff),
         .init("confirmationsEndWaits", \.confirmationsEndWaits, breaks: .promptWrites, in: .write),

@@ -219,7 +219,7 @@ package struct ReplicationControl: Sendable {
             "readersAreAwaited",
             NodeRules(.without(\.awaitsReadPermits)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 reads=nearest clients=400 pauses=150 keys=1000; partition n1 | n2 n3; run 500"
+            in: "nodes=3 program=4 reads=nearest clients=400 pauses=150 keys=1000; partition n1 | n2 n3; run 500"
         ),
         ReplicationControl(
             "copiesShowSettled",

@@ -222,7 +222,9 @@ extension World {
             gateway.connection = nil
             gateway.follower.disconnected(now: process.node.instant(at: time), effects: &gateway.effects)
         }
-        if thread.gatewayLinks.removeValue(forKey: connection.id) != nil { thread.feed.end(connection.id) }
+        guard let link = thread.gatewayLinks.removeValue(forKey: connection.id) else { return }
+        thread.feed.end(connection.id)
+        process.workers[thread.index - 1].plane.close(link)
     }
 
     // MARK: - The node's end
@@ -238,6 +240,7 @@ extension World {
         for number in earlier.sorted() { close(number, by: process, thread) }
         (connection.acceptorThread, connection.acceptorPeer) = (thread.index, link.peer)
         (thread.links[connection.id], thread.gatewayLinks[connection.id]) = (connection, link)
+        process.workers[thread.index - 1].plane.open(link)
         var buffer = ByteBuffer()
         self.hello(process, thread).append(to: &buffer)
         append(buffer.bytes, to: connection, process, thread)

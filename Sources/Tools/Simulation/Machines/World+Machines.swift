@@ -36,6 +36,8 @@ extension World {
         replication.partition = node.partition
         replication.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         replication.reads = options.reads
+        // The permits of release 0.5.
+        if node.program < .fifth { replication.readMilliseconds = 250 }
         replication.rules = options.rules.replication
         replication.clusterRules = options.rules.cluster
         // The clients write most keys every second.
@@ -69,6 +71,11 @@ extension World {
         if let timeout = options.load.writeTimeoutMilliseconds { dataPlane.writeMilliseconds = timeout }
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
+        if options.load.hasNodeLocalReads, node.program >= .fifth {
+            dataPlane.near.memoryBytes = NearRaceScript.memoryBytes
+            dataPlane.near.localAfterMilliseconds = index == 0 ? 50 : 0
+            if index == 0 { dataPlane.near.valueBytesMin = 0 }
+        }
         let (kept, handoff) = (node.keptMemory.take(), node.handoff.take())
         let disk = openDisk(of: node)
         let (shards, arena, origin, hasEvicted) = makeStore(node, from: kept, disk: disk?.log, replication)
@@ -148,7 +155,8 @@ extension World {
     /// The shell's wait before a start. Most starts are later anyway, and do without it.
     private func awaitLocalLeases(_ process: Process) {
         let wait = LocalLease.settleMilliseconds * 1_000_000
-        guard options.load.hasLocalReads, options.rules.replication.generationsOutlastLeases,
+        guard options.load.hasLocalReads || options.load.hasNodeLocalReads,
+            options.rules.replication.generationsOutlastLeases,
             let endedAt = process.node.endedAt, time < endedAt + wait
         else { return }
         (process.isPaused, process.pausedAt) = (true, time)

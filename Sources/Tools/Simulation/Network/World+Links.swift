@@ -371,9 +371,9 @@ extension World {
                 let frame = try ResponseFrame(body)
                 process.gateway?.follower.noteResponse(at: process.node.instant(at: time))
                 return work(process, thread) { $0.receive(frame, from: peer, &$1) }
-            case .lease, .grant:
+            case .lease, .grant, .leaseRequest, .grantRequest:
                 return try work(process, thread) { (plane, turn) throws(MalformedBytes) in
-                    try plane.receive(kind, body, from: peer, &turn)
+                    try plane.receive(kind, body, from: peer, link: connection.id, &turn)
                 }
             default: break
             }

@@ -38,8 +38,21 @@ extension Scenario {
         return scenario
     }
 
+    private static var localReadsAtNodes: Scenario {
+        var scenario = Scenario(
+            "local reads at nodes",
+            [
+                .run(1000), .restart(1), .run(300), .startAll, settled, .partition([2], [0, 1, 3, 4]), .run(1500),
+                .heal, settled,
+            ]
+        )
+        (scenario.clients, scenario.load.readers, scenario.load.hasNodeLocalReads) = (12, 8, true)
+        return scenario
+    }
+
     static let ofGateways: [Scenario] = [
         hotValues,
+        localReadsAtNodes,
         local("local reads across a quick reboot", .reboot),
         local("local reads across a hot restart", .restart),
         near("near caches during a failover", .failover),

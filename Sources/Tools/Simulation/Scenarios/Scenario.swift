@@ -351,7 +351,7 @@ extension Scenario {
         }
         checkStrict(world, strictErrors)
         world.checkRaces()
-        if load.hasLocalReads { world.log("local reads: \(world.localReadCount)") }
+        if load.hasLocalReads || load.hasNodeLocalReads { world.log("local reads: \(world.localReadCount)") }
         let kinds = Frame.Kind.allCases.filter { world.frames[Int($0.rawValue)] > 0 }
         world.log("frames: " + kinds.map { "\($0) \(world.frames[Int($0.rawValue)])" }.joined(separator: ", "))
         return Outcome(

@@ -53,6 +53,8 @@ package struct Load: Hashable, Sendable {
     package var hasCompression = false
     /// Gateways read locally: the first after 50 ms without a change, the others from a key's first read.
     package var hasLocalReads = false
+    /// Likewise for the nodes whose program can.
+    package var hasNodeLocalReads = false
     /// The registers whose number begins with 1 are sessions. Otherwise no key is.
     package var hasSessions = false
     package var afterOutage = OutagePolicy.auto

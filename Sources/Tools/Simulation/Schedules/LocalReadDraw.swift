@@ -1,6 +1,7 @@
 import ClusterCore
 
-/// Switches local reads on in three of four random schedules with gateways, and adds faults of those gateways.
+/// Switches local reads on in three of four random schedules with gateways, and adds faults of those gateways. A
+/// quarter of all schedules have them at the nodes.
 enum LocalReadDraw {
     private static let openingOneIn: UInt64 = 120
 
@@ -15,6 +16,7 @@ enum LocalReadDraw {
 
     static func apply(to scenario: inout Scenario, seed: UInt64) {
         var random = Xoshiro256(seed: seed ^ 0x6c6f_6361_6c)
+        scenario.load.hasNodeLocalReads = KeyHash.mix(seed).isMultiple(of: 4)
         guard scenario.gateways > 0, Int.random(in: 0..<4, using: &random) > 0 else { return }
         scenario.load.hasLocalReads = true
         // A lease ends 40 ms after the last read, and a grant with the next write.
@@ -35,7 +37,8 @@ enum LocalReadDraw {
         }
     }
 
-    /// Half of the faults directly follow a planned change or a flush. None comes while requests are timed.
+    /// Half of the faults directly follow a planned change or a flush. None comes while requests are timed, or just before
+    /// writes that only prepare a check and need a calm cluster.
     private static func insert(
         _ fault: Scenario.Step,
         into steps: inout [Scenario.Step],
@@ -48,6 +51,7 @@ enum LocalReadDraw {
             case .endTimes: isTimed = false
             case _ where isTimed: break
             case .run: places.append(index + 1)
+            case .burst, .storeBatch, .fill: places.removeAll { $0 == index }
             case .flushAll, .flushPrefix: meetings.append(index + 1)
             default: if step.effect == .plannedChange { meetings.append(index + 1) }
             }

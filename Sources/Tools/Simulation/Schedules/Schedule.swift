@@ -17,7 +17,7 @@ package struct Schedule: Sendable {
         case sessions, afterOutage
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
-        case sweep, localReads
+        case sweep, localReads, nodeLocalReads
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
     }
@@ -92,6 +92,7 @@ package struct Schedule: Sendable {
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
         if load.hasLocalReads { options.append("localReads=true") }
+        if load.hasNodeLocalReads { options.append("nodeLocalReads=true") }
         if load.hasSessions { options.append("sessions=true") }
         if load.afterOutage != .auto { options.append("afterOutage=\(load.afterOutage.rawValue)") }
         if load.diesWithPower { options.append("diesWithPower=true") }
@@ -179,6 +180,7 @@ package struct Schedule: Sendable {
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()
         case .localReads: scenario.load.hasLocalReads = try flag()
+        case .nodeLocalReads: scenario.load.hasNodeLocalReads = try flag()
         case .pipeline: scenario.load.pipelineCountMax = try count(1...10_000)
         case .sessions: scenario.load.hasSessions = try flag()
         case .afterOutage:

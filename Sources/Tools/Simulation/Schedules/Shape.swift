@@ -37,7 +37,7 @@ struct Shape {
         if Int.random(in: 0..<4, using: &random) == 0 { load.lagMillisecondsMax = 20 }
         if Int.random(in: 0..<4, using: &random) == 0 { load.outcomesMax = 8 }
         if case .formed = origin, nodes >= 3 { hasWitness = Int.random(in: 0..<5, using: &random) == 0 }
-        if Int.random(in: 0..<4, using: &random) == 0 { reads = .nearest }
+        if Int.random(in: 0..<4, using: &random) < 3 { reads = .nearest }
         zones = [0, 0, 0, 2, 3].randomElement(using: &random) ?? 0
     }
 

@@ -81,7 +81,8 @@ struct AccessReports: ~Copyable {
         _ range: Range<Int>,
         from peer: PeerNumber,
         isReader: Bool,
-        _ core: inout ShardCore
+        _ core: inout ShardCore,
+        _ now: Now
     ) {
         for index in range {
             core.store.prefetchPage(hash: accesses[index])
@@ -94,9 +95,10 @@ struct AccessReports: ~Copyable {
             let isReplica =
                 isReader
                 && (core.states.listener(local) == peer || core.states.listener(local) == SliceSummary.severalPeers)
-            if core.states.source(local) == peer || isReplica {
+            let isPrimary = core.states.source(local) == peer
+            if isPrimary || isReplica {
                 core.counters.accessesReceived += 1
-                core.store.noteAccess(hash: hash)
+                core.store.noteAccess(hash: hash, readAt: isPrimary ? nil : now)
             } else {
                 core.counters.accessesIgnored += 1
             }

@@ -7,7 +7,7 @@ package protocol HolderLock: AnyObject, Sendable {
     func unlock()
 }
 
-/// A link from a gateway's worker, by the node's worker that serves it.
+/// A link from a holder, by the node's worker that serves it.
 struct HolderLink: Hashable {
     let worker: UInt16
     let number: UInt32
@@ -90,7 +90,7 @@ package final class HolderBook: @unchecked Sendable {
 
     private enum State {
         case unused
-        /// A gateway has asked. No lease is given until the control plane is told.
+        /// A holder has asked. No lease is given until the control plane is told.
         case wanted
         case open
         /// The node stops or restarts.
@@ -324,7 +324,7 @@ package final class HolderBook: @unchecked Sendable {
 
     // MARK: - The node
 
-    /// Call it in each timer tick. Returns whether a gateway may read locally now or later, which the caller reports to the
+    /// Call it in each timer tick. Returns whether a holder may read locally now or later, which the caller reports to the
     /// control plane.
     @discardableResult
     package func advance(_ context: Context) -> Bool {

@@ -1,17 +1,17 @@
-// Local reads: a gateway answers repeated reads by itself, and a write first revokes its key.
+// Local reads: a gateway or a node answers repeated reads of others' keys by itself, and a write first revokes its key.
 //
-//   gateway's worker (a *holder*)                node
+//   its worker (a *holder*)                      primary
 //   LocalReads ── grant request ───────────────▶ ShardGrants: who may have which key
 //              ── lease request, confirmation ─▶ HolderBook: each link's lease and revocations
 //
 // A *grant* covers one key for a minute, but only while the holder has a *lease* on its link. Every lease comes with all earlier
 // revocations. So a write waits until the holders have confirmed, or until the leases that they had have ended, and an idle
-// gateway delays nothing. These are the volume leases of Yin et al., "Using Leases to Support Server-Driven Consistency in
+// holder delays nothing. These are the volume leases of Yin et al., "Using Leases to Support Server-Driven Consistency in
 // Large-Scale Systems", 1998.
 
 /// The times of a lease for local reads.
 package enum LocalLease {
-    /// How long a gateway uses it, from the sending of its request.
+    /// How long a holder uses it, from the sending of its request.
     @inline(__always)
     static var milliseconds: UInt64 { 40 }
     /// How long the node counts it, from the arrival of that request. No write waits longer.

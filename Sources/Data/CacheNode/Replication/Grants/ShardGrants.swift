@@ -3,7 +3,7 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-/// The keys of a shard that gateways may read locally. Whatever changes such a key first revokes it here, and waits.
+/// The keys of a shard that holders may read locally. Whatever changes such a key first revokes it here, and waits.
 ///
 /// The wait comes before the write and not beside its replication, because a replica may show the new value early.
 struct ShardGrants: ~Copyable {

@@ -134,7 +134,7 @@ struct PendingReplies: ~Copyable {
             turn.completions.append(Turn.Completion(origin: first.origin, reply: first.reply))
         }
         guard completed > 0 else { return }
-        turn.usedLease = true
+        turn.useLease()
         count -= completed
         guard readsAwaitReplicas else { return }
         underWay[slice.local] = slice.answers.answers.first?.version ?? .max

@@ -46,7 +46,7 @@ struct PrimarySide: ~Copyable {
     ) -> Execution? {
         let level = core.states.level(slice.local)
         guard level != .none, turn.mayServe else { return .elsewhere(Self.redirection(slice, core.peers)) }
-        turn.usedLease = true
+        turn.useLease()
         guard level != .reads else {
             slice.noteDeferredWrite()
             return .elsewhere(.none)
@@ -115,6 +115,7 @@ struct PrimarySide: ~Copyable {
     mutating func replicate(
         _ write: Write,
         of frame: RequestFrame,
+        for gateway: GatewayCaller?,
         _ outcome: Outcome,
         _ core: inout ShardCore,
         _ turn: inout Turn
@@ -137,7 +138,8 @@ struct PrimarySide: ~Copyable {
         }
         guard isReplicated else { return .done(outcome) }
         if case .notFound = outcome, !core.configuration.rules.replicatesAbsentDeletes { return .done(outcome) }
-        let requester = write.coordinator == .none ? nil : Self.requester(of: write, frame, outcome.head, slice, core)
+        let requester =
+            write.coordinator == .none ? nil : Self.requester(of: write, frame, gateway, outcome.head, slice, core)
         let entry = StreamedWrite(hash: write.hash, version: write.version, request: request, requester: requester)
         let isAwaited = entry.send(slice, &core, &turn) { store, buffer in
             // A stored item whose expiry is this very second is gone again already.
@@ -182,16 +184,25 @@ struct PrimarySide: ~Copyable {
     private static func requester(
         of write: Write,
         _ frame: RequestFrame,
+        _ gateway: GatewayCaller?,
         _ head: ReplyHead,
         _ slice: ShardSlice,
         _ core: borrowing ShardCore
     ) -> Requester? {
-        guard frame.answerableTo > 0, core.states.answerer(slice.local) > 0, frame.requestID != 0, head.flags == 0,
-            frame.isNonIdempotent, head.facts == nil, let slot = core.peers.slot(of: write.coordinator)
+        let answerer = core.states.answerer(slice.local)
+        guard frame.answerableTo > 0, answerer > 0, frame.requestID != 0, head.flags == 0, frame.isNonIdempotent,
+            head.facts == nil
         else { return nil }
-        let member = core.peers[slot: slot]
-        guard member.number == write.coordinator else { return nil }
-        return Requester(slot: slot, tag: member.tag, worker: frame.answerableTo, id: write.origin.id)
+        if let gateway {
+            let replica = core.peers[slot: answerer - 1]
+            let isReached = frame.answerableTo == Requester.shortTag(replica.tag) && !replica.isStopping
+            return isReached && core.capabilities.replicasRespondToGateways
+                ? Requester(.gateway(gateway), id: write.origin.id) : nil
+        }
+        guard let slot = core.peers.slot(of: write.coordinator), case let member = core.peers[slot: slot],
+            member.number == write.coordinator
+        else { return nil }
+        return Requester(.member(slot: slot, tag: member.tag, worker: frame.answerableTo), id: write.origin.id)
     }
 
     // MARK: - Flushes
@@ -214,7 +225,7 @@ struct PrimarySide: ~Copyable {
             }
             guard core.capabilities.flushesByPrefix, !isCongested else { return false }
         }
-        turn.usedLease = true
+        turn.useLease()
         if flush.exptime == 0, flush.tenant == nil, flush.filter?.sparesOnlySessions ?? true {
             flushRequestedAt = turn.now.instant
         }
@@ -525,13 +536,13 @@ struct PrimarySide: ~Copyable {
 
     // MARK: - Read permits
 
-    /// Grants a read permit to a replica that has applied the log up to `appliedIndex`; see `PermittedRead`.
+    /// Grants a replica a read permit; see `PermittedRead`.
     ///
     /// - Returns: the version below which all replicas have this node's writes, future ones included. Nil if the
     ///   replica's log is too old, or if this node is preparing to serve a slice whose replicas may lack writes.
     mutating func permitReads(
         at replica: NodeSlot,
-        appliedIndex: UInt64,
+        _ request: ReadRequest,
         _ core: borrowing ShardCore,
         _ now: Now
     ) -> UInt64? {
@@ -540,8 +551,10 @@ struct PrimarySide: ~Copyable {
             if core.states[local].awaitsReplicas { return nil }
             start = local.offset + 1
         }
-        let known = core.configuration.rules.readPermitsNeedLog ? appliedIndex : .max
-        guard readers.permit(replica, appliedIndex: known, now: now.instant) else { return nil }
+        let known = core.configuration.rules.readPermitsNeedLog ? request.appliedIndex : .max
+        guard readers.permit(replica, appliedIndex: known, milliseconds: request.milliseconds, now: now.instant) else {
+            return nil
+        }
         return stamps.settle(oldestPending: replies.oldestVersion(), now)
     }
 

@@ -29,7 +29,7 @@ struct ReaderWatch: Sendable {
     private var others: Set<NodeSlot> = []
 
     init(_ configuration: ReplicationConfiguration) {
-        permitMilliseconds = configuration.readMilliseconds + configuration.readMarginMilliseconds
+        permitMilliseconds = configuration.readMillisecondsMax
         memoryMilliseconds = configuration.leaseMilliseconds + permitMilliseconds
     }
 
@@ -47,11 +47,14 @@ struct ReaderWatch: Sendable {
 
     /// Grants a replica a read permit for the slices that this node serves.
     ///
-    /// - Parameter appliedIndex: how far the replica has applied the log.
+    /// - Parameters:
+    ///   - appliedIndex: how far the replica has applied the log.
+    ///   - milliseconds: see `ReadRequest`. The replica's reading of its clock may be a kernel tick old.
     /// - Returns: false if the replica may have missed its own removal or a change of primary.
-    mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, now: Instant) -> Bool {
+    mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, milliseconds: UInt16?, now: Instant) -> Bool {
         guard appliedIndex >= changedIndex else { return false }
-        permits[replica] = now.advanced(byMilliseconds: permitMilliseconds)
+        let counted = milliseconds.map { ClockRates.atMost(UInt64($0) + AbandonedWrite.tickMilliseconds) } ?? .max
+        permits[replica] = max(permits[replica] ?? now, now.advanced(byMilliseconds: min(counted, permitMilliseconds)))
         return true
     }
 

@@ -10,13 +10,16 @@ struct ReplicaReading: ~Copyable {
         /// When it was requested, and when it expires.
         var askedAt = Instant(nanoseconds: 0)
         var until = Instant(nanoseconds: 0)
-        /// Only an event-loop iteration that begins before this time may use it.
-        var beginsBefore = Instant(nanoseconds: 0)
         /// See `ReadPermit`.
         var settledVersion: UInt64 = 0
         var unixMilliseconds: UInt64 = 0
-        /// Whether clients have tried to read this primary's slices here since the last permit request.
-        var isWanted = false
+        /// How often it is still to be renewed. Each read adds one, so a page that follows a pause finds a permit.
+        var renewals: UInt8 = 0
+
+        /// About a second's worth.
+        private static var renewalsMax: UInt8 { 16 }
+
+        mutating func want() { if renewals < Self.renewalsMax { renewals += 1 } }
 
         /// Whether an item may be served: all replicas have it, and it cannot have expired by the primary's clock.
         func covers(version: UInt64, expiry: UInt32, now: Instant) -> Bool {
@@ -114,8 +117,8 @@ struct ReplicaReading: ~Copyable {
             }
         }
         var asked: [NodeSlot] = []
-        for slot in permits.indices where permits[slot].isWanted {
-            permits[slot].isWanted = false
+        for slot in permits.indices where permits[slot].renewals > 0 {
+            permits[slot].renewals -= 1
             asked.append(NodeSlot(slot))
         }
         return asked
@@ -129,13 +132,9 @@ struct ReplicaReading: ~Copyable {
         permits[Int(primary)] = Permit(
             askedAt: permit.askedAt,
             until: until,
-            // Leaves a margin of one pause. An iteration that still outlasts the permit is detected at its end.
-            beginsBefore: permit.askedAt.advanced(
-                byMilliseconds: permitMilliseconds - min(permitMilliseconds, LinkRules.pauseMilliseconds)
-            ),
             settledVersion: permit.settledVersion,
             unixMilliseconds: permit.unixMilliseconds,
-            isWanted: permits[Int(primary)].isWanted
+            renewals: permits[Int(primary)].renewals
         )
         guard uncoveredCount > 0 else { return }
         for local in 0..<count where primaries[local] == 0 && places[local].primary == primary {
@@ -148,7 +147,7 @@ struct ReplicaReading: ~Copyable {
     /// Ends all permits, including those that are still on their way here.
     mutating func voidPermits(now: Instant) {
         voidedAt = now
-        for slot in permits.indices { permits[slot].beginsBefore = Instant(nanoseconds: 0) }
+        for slot in permits.indices { permits[slot].until = Instant(nanoseconds: 0) }
     }
 
     /// The permit that covers a slice; nil if the read must go to the primary.
@@ -159,12 +158,12 @@ struct ReplicaReading: ~Copyable {
             return nil
         }
         let permit = permits.baseAddress.unsafelyUnwrapped + (Int(primary) - 1)
-        if !permit.pointee.isWanted { permit.pointee.isWanted = true }
-        return now < permit.pointee.beginsBefore ? permit : nil
+        permit.pointee.want()
+        return now < permit.pointee.until ? permit : nil
     }
 
     /// Includes the slice's primary in the next permit request.
     private func want(_ local: LocalSlice) {
-        if let primary = places[local.offset].primary { permits[Int(primary)].isWanted = true }
+        if let primary = places[local.offset].primary { permits[Int(primary)].want() }
     }
 }

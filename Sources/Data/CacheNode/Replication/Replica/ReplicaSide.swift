@@ -354,12 +354,18 @@ struct ReplicaSide: ~Copyable {
         _ core: borrowing ShardCore,
         _ turn: inout Turn
     ) {
-        let member = core.peers[slot: requester.slot]
-        let isOwn = requester.tag == Requester.tag(of: core.nodeGeneration)
-        guard isOwn || member.tag == requester.tag else { return }
-        let peer = isOwn ? PeerNumber.none : member.number
-        let origin = Origin(worker: UInt16(requester.worker) - 1, link: 0, id: requester.id, peer: peer)
-        turn.completions.append(Turn.Completion(origin: origin, reply: Reply(request.head)))
+        var completion = Turn.Completion(
+            origin: Origin(worker: 0, link: 0, id: requester.id),
+            reply: Reply(request.head)
+        )
+        switch requester.coordinator {
+        case .gateway(let caller): completion.gateway = caller
+        case .member(let slot, let tag, let worker):
+            let (member, isOwn) = (core.peers[slot: slot], tag == Requester.tag(of: core.nodeGeneration))
+            guard isOwn || member.tag == tag else { return }
+            (completion.origin.worker, completion.origin.peer) = (UInt16(worker) - 1, isOwn ? .none : member.number)
+        }
+        turn.completions.append(completion)
     }
 }
 

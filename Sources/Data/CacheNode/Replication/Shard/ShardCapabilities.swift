@@ -25,6 +25,8 @@ struct ShardCapabilities {
     var comparesDigests: Bool { version >= .fourth && rules.comparesDigests }
     /// Slices may have `FlushRules`.
     var flushesByPrefix: Bool { version >= .fifth }
+    /// An entry's `Requester` may be a gateway.
+    var replicasRespondToGateways: Bool { version >= .fifth }
     /// A node fetches an item that its disk has lost from another node.
     var repairsLostItems: Bool { version >= .fourth && rules.repairsLostItems }
 }

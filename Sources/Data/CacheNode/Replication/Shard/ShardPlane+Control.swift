@@ -158,8 +158,8 @@ extension ShardPlane {
     package mutating func voidReadPermits(now: Instant) { core.states.voidPermits(now: now) }
 
     /// See `PrimarySide.permitReads`.
-    package mutating func permitReads(at replica: NodeSlot, appliedIndex: UInt64, _ now: Now) -> UInt64? {
-        primary.permitReads(at: replica, appliedIndex: appliedIndex, core, now)
+    package mutating func permitReads(at replica: NodeSlot, _ request: ReadRequest, _ now: Now) -> UInt64? {
+        primary.permitReads(at: replica, request, core, now)
     }
 
     /// Records that a replica has applied the log up to an index. Replies no longer wait for it where it knows of its

@@ -12,8 +12,8 @@ extension ShardPlane {
     ///
     /// - Parameters:
     ///   - mayUsePermit: whether a replica may answer under a read permit if this node lacks the authority.
-    ///   - use: gets the item, which is valid until the shard changes. With `isPermitted`, a replica has answered: see
-    ///     `Turn.permittedUntil`. Returning the view instead would copy it three times, a tenth of a local hit's time.
+    ///   - use: gets the item, which is valid until the shard changes. With `isPermitted`, a replica has answered.
+    ///     Returning the view instead would copy it three times, a tenth of a local hit's time.
     @inline(__always)
     mutating func lookUp<Hit>(
         _ read: KeyRead,
@@ -33,7 +33,7 @@ extension ShardPlane {
         if isPermitted {
             guard mayUsePermit() else { return .elsewhere }
         } else {
-            turn.usedLease = true
+            turn.useLease()
             if read.verb == .get {
                 if let item = core.store.find(hash: read.hash, key: read.key, now: turn.now) {
                     defer { didRead(read, isHit: true, &turn) }

@@ -6,12 +6,13 @@ package import PeerProtocol
 
 extension ShardPlane {
     /// Executes a request on its slice. `frame.key` and `frame.value` need to be valid only during the call. `peer` is
-    /// the coordinator, if that is another node.
+    /// the coordinator, if that is another node or the link of `gateway`.
     package mutating func execute(
         _ frame: RequestFrame,
         hash: UInt64,
         origin: Origin,
         from peer: PeerNumber = .none,
+        gateway: GatewayCaller? = nil,
         _ turn: inout Turn
     ) -> Execution {
         let (slice, now) = (core.slice(ofKey: hash), turn.now)
@@ -35,7 +36,7 @@ extension ShardPlane {
         features.didWrite(operation, of: frame, decided, change, &core, &turn)
         if case .miss = decided, change == .none { return answerMiss(frame, hash: hash, origin, &turn) }
         let write = PrimarySide.Write(hash: hash, version: version, change: change, origin: origin, coordinator: peer)
-        return primary.replicate(write, of: frame, frame.omittingKnownValue(decided), &core, &turn)
+        return primary.replicate(write, of: frame, for: gateway, frame.omittingKnownValue(decided), &core, &turn)
     }
 
     /// Returns nil if the read has to be executed as a write, or this node does not serve it.

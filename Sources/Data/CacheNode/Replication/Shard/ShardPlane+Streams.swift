@@ -182,9 +182,9 @@ extension ShardPlane {
     // MARK: - At either
 
     /// Applies a peer's access hints, which are all for this shard's slices.
-    package mutating func receive(_ frame: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber) {
+    package mutating func receive(_ frame: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber, _ now: Now) {
         let isReader = core.peers.slot(of: peer).map(primary.readers.isReader) ?? false
-        AccessReports.receive(frame, range, from: peer, isReader: isReader, &core)
+        AccessReports.receive(frame, range, from: peer, isReader: isReader, &core, now)
     }
 
     /// Continues the work that has waited for these records.

@@ -39,10 +39,8 @@ extension ShardTable {
                 count: frame.count,
                 hash: { frame[$0] },
                 { shard, range in
-                    shard.receive(frame, range, from: peer)
-                    if case .nearest = reads {
-                        shard.features.sampling.sampleReplicaReads(frame, range, shard.core, now: turn.now)
-                    }
+                    shard.receive(frame, range, from: peer, turn.now)
+                    shard.features.sampling.sampleReplicaReads(frame, range, shard.core, now: turn.now)
                 }
             )
         case .evictions:

@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// Serves gateways' requests for leases and grants at one of a node's workers.
+/// Serves holders' requests for leases and grants at one of a node's workers.
 ///
 /// Frames are appended in the order of the decisions, so a grant never follows its own revocation.
 struct GrantServer {
@@ -21,9 +21,11 @@ struct GrantServer {
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) {
-        counters.gatewayHits &+= UInt64(request.hits)
-        counters.gatewayMisses &+= UInt64(request.misses)
-        counters.gatewayLocalReads &+= UInt64(request.hits) + UInt64(request.misses)
+        if caller.gateway != nil {
+            counters.gatewayHits &+= UInt64(request.hits)
+            counters.gatewayMisses &+= UInt64(request.misses)
+            counters.gatewayLocalReads &+= UInt64(request.hits) + UInt64(request.misses)
+        }
         let link = HolderLink(worker: worker, number: caller.link)
         guard let frame = shards.holders.serve(request, on: link, tenants: access.tenants, &turn) else { return }
         turn.send(to: .link(caller.link)) { frame.append(to: &$0) }

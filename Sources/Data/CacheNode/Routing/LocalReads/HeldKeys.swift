@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// The keys that a gateway's worker reads locally, and those that it may ask for: a table of fixed size, with four ways.
+/// The keys that a worker reads locally, and those that it may ask for: a table of fixed size, with four ways.
 struct HeldKeys: ~Copyable {
     /// What a node has granted, apart from the value.
     struct Grant {

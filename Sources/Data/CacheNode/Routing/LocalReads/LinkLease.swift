@@ -1,7 +1,7 @@
 import ClusterCore
 import PeerProtocol
 
-/// A gateway's lease for local reads on its link to one node.
+/// A holder's lease for local reads on its link to one node.
 struct LinkLease {
     /// A reading of both clocks. The wall clock runs on if a paused machine's monotonic clock does not.
     private struct Reading {

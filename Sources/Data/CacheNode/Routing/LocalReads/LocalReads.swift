@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-/// A gateway's end of local reads at one worker; see `LocalLease`.
+/// The holder's end of local reads; see `LocalLease`.
 ///
 /// Leases and grants are fetched in the background. A read that lacks either is forwarded as any other, and never waits for them.
 struct LocalReads: ~Copyable {

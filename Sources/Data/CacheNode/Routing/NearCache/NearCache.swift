@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import PeerProtocol
 
-// A gateway's near cache: large hot values cross the network once.
+// The near cache of a gateway, or of a node with local reads: large hot values cross the network once.
 //
 // Unless `LocalReads` answers it, a read goes to a node, with the validator of the value that the gateway has. The node
 // answers as usual, and only omits a value that has not changed. So an entry needs no invalidation, no expiry and no clock.

@@ -9,8 +9,8 @@ import PeerProtocol
 // the whole cost. So a large value is sent at once, from where it lies, while the shard's lock keeps it there: the kernel
 // copies it in about the time in which it would be copied here.
 //
-// The session's output must be empty. An earlier reply may have been read from a replica, and may leave only after the
-// end of the event-loop iteration has checked the read permit.
+// The session's output must be empty, because an earlier reply may have to wait for the end of the event-loop iteration, which
+// checks the lease.
 
 /// The seam to clients' sockets, for values that are not copied first.
 package protocol ValueSender: AnyObject {
