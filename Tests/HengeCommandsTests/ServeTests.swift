@@ -24,10 +24,7 @@ import Testing
         return Set(names.filter { $0.kind == "long" }.map { "--" + $0.name }).subtracting(["--help"])
     }
 
-    private static let ofNodes = SettingsTable.all.filter {
-        $0.key != "cluster.gateway-key-file" && !$0.key.hasPrefix("store.near-")
-            && !$0.key.hasPrefix("client.local-reads")
-    }
+    private static let ofNodes = SettingsTable.all.filter { $0.key != "cluster.gateway-key-file" }
 
     @Test func `the flags of gateway are those of its table`() throws {
         let flags = SettingsTable.gateway.map(\.flag) + ["--config"] + Self.followedByGateways.keys

@@ -123,13 +123,7 @@ enum FrameSamples {
             .health(health),
             .outageQuery(askedAt: Instant(nanoseconds: random.next())),
             .outageAnswer(outageAnswer(&random)),
-            .readRequest(
-                ReadRequest(
-                    askedAt: Bool.random(using: &random) ? nil : Instant(nanoseconds: random.next() | 1),
-                    appliedIndex: random.next(),
-                    branch: random.next()
-                )
-            ),
+            .readRequest(readRequest(&random)),
             .readPermit(
                 ReadPermit(
                     askedAt: Instant(nanoseconds: random.next()),
@@ -363,6 +357,16 @@ enum FrameSamples {
                 ).append(to: &buffer)
             }
         }
+    }
+
+    static func readRequest(_ random: inout Xoshiro256) -> ReadRequest {
+        var request = ReadRequest(
+            askedAt: Bool.random(using: &random) ? nil : Instant(nanoseconds: random.next() | 1),
+            appliedIndex: random.next(),
+            branch: random.next()
+        )
+        request.milliseconds = UInt16(truncatingIfNeeded: random.next())
+        return request
     }
 
     static func requester(_ random: inout Xoshiro256) -> Requester {

@@ -5,12 +5,10 @@ import Testing
 @Suite struct RoleTests {
     @Test func `a node warns about a gateway's setting, with its place`() throws {
         let advice = "is for gateways only, and a node ignores it: set it on the gateways"
-        let resolved = try resolve(file: "[store]\nnear-memory = 0", environment: ["HENGE_STORE_NEAR_MIN_ITEM": "1"])
-        #expect(
-            resolved.warnings == [
-                "n1.toml:2:1: store.near-memory \(advice)", "HENGE_STORE_NEAR_MIN_ITEM: store.near-min-item \(advice)",
-            ]
-        )
+        let resolved = try resolve(file: "[cluster]\ngateway-key-file = \"/k\"")
+        #expect(resolved.warnings.first == "n1.toml:2:1: cluster.gateway-key-file \(advice)")
+        let inherited = try resolve(environment: ["HENGE_CLUSTER_GATEWAY_KEY_FILE": "/k"])
+        #expect(inherited.warnings.first == "HENGE_CLUSTER_GATEWAY_KEY_FILE: cluster.gateway-key-file \(advice)")
     }
 
     @Test func `a witness that shares the nodes' file names what it ignores in one line`() throws {

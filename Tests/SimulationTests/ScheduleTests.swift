@@ -191,8 +191,11 @@ import Testing
     @Test func `every rule that can be switched off has a scenario, and its scenario can be run`() throws {
         for control in ReplicationControl.all { _ = try Schedule(control.scheduleText) }
         #expect(Set(ReplicationControl.all.map(\.name)).count == ReplicationControl.all.count)
-        // Three rules have a second control: with an unreadable disk record, for what `status` shows, and for a hot restart.
-        let seconds = ["replicatesUnreadableRefusals", "relaysNameBrokenLinks", "restartsOutlastLeases"]
+        // Four rules have a second control: with an unreadable disk record, for what `status` shows, for a hot restart, and
+        // with nodes as holders.
+        let seconds = [
+            "replicatesUnreadableRefusals", "relaysNameBrokenLinks", "restartsOutlastLeases", "writesRevokeNodesGrants",
+        ]
         let firsts = ReplicationControl.all.filter { !seconds.contains($0.name) }
         #expect(Set(firsts.map(\.rules)).count == firsts.count)
     }

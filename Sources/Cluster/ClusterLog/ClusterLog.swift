@@ -630,7 +630,10 @@ package struct ClusterLog: ~Copyable, Sendable {
                     noteProfiles(in: segment)
                 }
                 effects.append(.store(write))
-            case .apply(let entry, let index): apply(entry, at: index, now)
+            case .apply(let entry, let index):
+                // The last pull may be lost, and Raft stops sending once this node is neither a voter nor a learner.
+                if index > appliedIndex { feed.nextPull = now }
+                apply(entry, at: index, now)
             case .restore(let snapshot): restore(snapshot)
             }
         }

@@ -24,7 +24,7 @@ package struct WorkerClock: Sendable {
         let gap = reading.unixMilliseconds - min(reading.unixMilliseconds, lastUnixMilliseconds)
         hasStalled = gap >= AbandonmentWatch.stallMilliseconds
         wasFrozen =
-            hasStalled && gap > reading.instant.milliseconds(since: readAt) + 2 * AbandonedWrite.tickMilliseconds
+            hasStalled && gap > reading.instant.milliseconds(since: readAt) + 2 * ClockRates.tickMilliseconds
         lastUnixMilliseconds = reading.unixMilliseconds
         readAt = reading.instant
     }

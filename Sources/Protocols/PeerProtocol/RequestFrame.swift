@@ -36,9 +36,12 @@ public struct RequestFrame {
 
     /// The coordinator's number for it, echoed in the response.
     public var id: UInt64
-    /// 0 if only the primary may respond. Otherwise a node puts its worker here, counted from 1, and a gateway the
-    /// `Requester.shortTag` of the one replica that can respond to it.
+    /// The coordinator's worker, counted from 1, to which a replica may respond on the primary's behalf, or `toGateway`; 0 if
+    /// only the primary may respond.
     public var answerableTo: UInt8 = 0
+    /// With `toGateway`, the `Requester.tag` of the one replica that the gateway can hear. Such a request is no retry, so the
+    /// tag travels in place of the age.
+    public var replicaTag: UInt32 = 0
     /// The epoch of the slice that the coordinator knows.
     public var epoch: UInt32
     /// Identifies the request cluster-wide and across retries, for deduplication; 0 if it needs none.
@@ -145,6 +148,8 @@ public struct RequestFrame {
     /// The `sentAt` of a coordinator that does not know the primary's time.
     @inlinable public static var unknownTime: UInt64 { 1 }
 
+    /// See `answerableTo`.
+    @inlinable public static var toGateway: UInt8 { .max }
     /// The longest key, in bytes.
     @inlinable public static var keyBytesMax: Int { StoredKey.bytesMax }
 
@@ -155,7 +160,7 @@ public struct RequestFrame {
         buffer.append(answerableTo)
         buffer.appendInteger(epoch)
         buffer.appendInteger(requestID)
-        buffer.appendInteger(ageMilliseconds)
+        buffer.appendInteger(answerableTo == Self.toGateway ? replicaTag : ageMilliseconds)
         buffer.append(Self.code(of: verb, cacheAside))
         buffer.appendInteger(flags)
         buffer.appendInteger(exptime)
@@ -192,6 +197,7 @@ public struct RequestFrame {
         epoch = try fields.integer()
         requestID = try fields.integer()
         ageMilliseconds = try fields.integer()
+        if answerableTo == Self.toGateway { (replicaTag, ageMilliseconds) = (ageMilliseconds, 0) }
         let code = try fields.integer(UInt8.self)
         guard let verb = Verb(rawValue: code & (1 &<< Self.verbBits &- 1)),
             let role = CacheAsideRole(rawValue: code &>> Self.verbBits), role.fits(verb)

@@ -47,9 +47,6 @@ package struct Requester: Hashable, Sendable {
         )
     }
 
-    /// A tag as a gateway puts it into `RequestFrame.answerableTo`; never 0.
-    package static func shortTag(_ tag: UInt32) -> UInt8 { UInt8(tag % 255) + 1 }
-
     func append(to buffer: inout ByteBuffer) {
         switch coordinator {
         case .member(let slot, let tag, let worker):

@@ -117,6 +117,12 @@ extension Shard {
         if !accesses.record(item.hash) { items.counters.accessesDropped &+= 1 }
     }
 
+    /// Counts reads that a holder has answered by itself. It changes only the item's frequency, so views stay valid.
+    public mutating func noteReads(_ count: Int, hash: UInt64) {
+        guard let slot = items.index.first(hash, where: { !Slot.isTombstone($0) }) else { return }
+        for _ in 0..<min(count, Int(Slot.frequencyMax)) { raiseFrequency(slot, hash) }
+    }
+
     /// Applies an access hint. Only hash bits are compared, so one hint in a few thousand credits the wrong item, which
     /// is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`, unless the hash is a
     /// `EvictionSample.missHint`.

@@ -24,7 +24,8 @@ public struct SliceRow: BitwiseCopyable, Sendable {
     /// A flush has killed items that are not yet swept.
     var isSweepPending = false
     /// Padding would put arbitrary bytes into images. Those of releases have them here, so these two must stay unused.
-    private var unused: (UInt16, UInt32) = (0, 0)
+    private var unused16: UInt16 = 0
+    private var unused32: UInt32 = 0
 
     public init() {}
 

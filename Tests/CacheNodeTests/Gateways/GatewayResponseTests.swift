@@ -46,9 +46,8 @@ import Testing
         try cluster.run()
         Keys.all[0].withUnsafeBytes { key in
             var frame = RequestFrame(id: 5, epoch: 0, verb: .set, key: key, value: key)
-            (frame.requestID, frame.answerableTo) = (
-                5, Requester.shortTag(Requester.tag(of: cluster.nodes[named].nodeGeneration))
-            )
+            (frame.requestID, frame.answerableTo) = (5, RequestFrame.toGateway)
+            frame.replicaTag = Requester.tag(of: cluster.nodes[named].nodeGeneration)
             cluster.change(0) { shard, turn in
                 let (origin, peer) = (Origin(worker: 0, link: 8, id: 5), GatewayLink.peer(ofLink: 8))
                 _ = shard.execute(
@@ -92,11 +91,11 @@ import Testing
     }
 
     /// A replica would close its link to the primary over such an entry.
-    @Test(arguments: [(5, 3), (5 | RequestFrame.flushBit, 0)] as [(UInt64, UInt8)])
+    @Test(arguments: [(5, 255), (5 | RequestFrame.flushBit, 0)] as [(UInt64, UInt8)])
     func `a write with the id of a flush is left to the primary`(id: UInt64, answerableTo: UInt8) {
         Keys.all[0].withUnsafeBytes { key in
             var frame = RequestFrame(id: id, epoch: 0, verb: .set, key: key)
-            frame.answerableTo = 3
+            frame.answerableTo = RequestFrame.toGateway
             #expect(GatewayAccess(nil).admit(&frame) && frame.answerableTo == answerableTo)
         }
     }

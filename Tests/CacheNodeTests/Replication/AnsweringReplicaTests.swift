@@ -68,6 +68,17 @@ import Testing
         #expect(cluster.answers(1).isEmpty)
     }
 
+    @Test func `the primary answers where the entry was lost with a connection`() throws {
+        let cluster = try cluster()
+        cluster.request(0, .set, keys[0], "a", from: 2)
+        _ = cluster.take(to: 1)
+        cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
+        cluster.pass(20)
+        cluster.advance(0)
+        try cluster.run()
+        #expect(cluster.isInSync(1) && cluster.answers(0) == [.stored] && cluster.answers(1).isEmpty)
+    }
+
     /// If it were added earlier, it could become primary without the write after the other two fail.
     @Test(arguments: [false, true])
     func `a replica is added once it has what another may have answered`(isOff: Bool) throws {

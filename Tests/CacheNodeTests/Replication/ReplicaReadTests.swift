@@ -41,7 +41,7 @@ import Testing
         var request = ReadRequest(askedAt: now.instant, appliedIndex: known, branch: 0)
         request.milliseconds = milliseconds
         let settled = cluster.change(0) { shard, turn in
-            shard.noteReader(slots[1], appliedIndex: known, &turn)
+            shard.noteReader(slots[1], request, &turn)
             return shard.permitReads(at: slots[1], request, now)
         }
         guard let settled else { return false }
@@ -262,6 +262,21 @@ import Testing
         permit(cluster, to: 2)
         #expect(cluster.answers(0) == [.stored])
         #expect(read(cluster, 2) == primary)
+    }
+
+    @Test func `nor is one whose report has overtaken the entry`() throws {
+        let cluster = try cluster(3)
+        permit(cluster, to: 2, appliedIndex: cluster.table.appliedIndex + 1)
+        cluster.request(0, .set, keys[0], "b")
+        let drop = SliceChange(
+            .drop(cluster.nodes[2].nodeGeneration),
+            sender: cluster.nodes[0].nodeGeneration,
+            knownIndex: .max,
+            slices: [cluster.slice..<(cluster.slice + 1)]
+        )
+        cluster.record(.change(drop))
+        try cluster.run()
+        #expect(cluster.answers(0) == [.stored])
     }
 
     /// Otherwise a dropped replica would keep serving reads although it no longer receives writes.

@@ -25,6 +25,8 @@ package struct ReplicationPlane: ~Copyable {
     private var ring: Topology
     /// How far the shards have applied the log, and on which fork.
     private var applied: (index: UInt64, branch: UInt64) = (0, 0)
+    /// Whether this generation has a slot there. Otherwise its applied index would count for the slot's next generation.
+    private var hasSlot = false
     private var tableCount: UInt64 = 0
     private var writes = WriteHistory()
     private var isStopping = false
@@ -166,9 +168,11 @@ package struct ReplicationPlane: ~Copyable {
         applied = (table.appliedIndex, table.branches.branchID)
         tableCount += 1
         let own = table.slot(of: nodeGeneration)
+        hasSlot = own != nil
         var rest = (changed ?? Array(0..<Slice.count))[...]
-        // The primaries of slices of which this node was a replica.
+        // The present and the desired nodes of the slices that this node has left. Any of them may be the next primary.
         var left: Set<NodeSlot> = []
+        let ring = ring
         // Emptying a slice takes as long as it has items, and with a disk it has tens of times as many.
         let slicesPerStep = shards.disk == nil ? ShardPlane.slicesPerStep : ShardPlane.slicesPerStep / 16
         while let first = rest.first {
@@ -180,7 +184,10 @@ package struct ReplicationPlane: ~Copyable {
                 shard.noteApplied(table.appliedIndex, logNumber: logNumber, below: boundary)
                 for slice in slices {
                     let view = table.view(of: slice, in: own)
-                    if shard.isLeaving(slice, view), let primary = view.row.primary { left.insert(primary) }
+                    if shard.isLeaving(slice, view) {
+                        left.formUnion(view.row.inSync)
+                        left.formUnion(ring.desiredOwners(of: slice).compactMap { shard.core.peers.slot(of: $0) })
+                    }
                     shard.apply(view, to: slice, &turn)
                     // A new log knows none of the open proposals.
                     guard changed == nil, shard.core.states.roles(shard.core.local(slice)).contains(.leads),
@@ -192,7 +199,7 @@ package struct ReplicationPlane: ~Copyable {
         }
         if own != nil { shards.disk?.setLabel(DiskLabel(branch: applied.branch, appliedIndex: applied.index)) }
         // They need not wait until this node's read permit has expired.
-        for primary in left.sorted() { reportApplied(to: primary, askedAt: nil, &turn) }
+        for slot in left.sorted() { reportApplied(to: slot, askedAt: nil, &turn) }
     }
 
     private mutating func sampleWrites() {
@@ -223,13 +230,14 @@ package struct ReplicationPlane: ~Copyable {
     }
 
     private func reportApplied(to primary: NodeSlot, askedAt: Instant?, _ turn: inout Turn) {
+        guard hasSlot else { return }
         var request = ReadRequest(askedAt: askedAt, appliedIndex: applied.index, branch: applied.branch)
         request.milliseconds = UInt16(clamping: configuration.readMilliseconds)
         turn.signals.append(.readRequest(request, to: primary))
     }
 
     private func receive(_ request: ReadRequest, from peer: PeerNumber, in slot: NodeSlot, _ turn: inout Turn) {
-        shards.withEach { $0.noteReader(slot, appliedIndex: request.appliedIndex, &turn) }
+        shards.withEach { $0.noteReader(slot, request, &turn) }
         guard let askedAt = request.askedAt, turn.mayServe, !isStopping else { return }
         let now = turn.now
         var settled = UInt64.max

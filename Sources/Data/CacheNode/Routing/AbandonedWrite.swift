@@ -34,8 +34,6 @@ enum AbandonedWrite: Equatable {
     /// A write that has waited this long is overdue. The shortest default timeout of a library is 100 ms. The rest is a margin
     /// for the way from the client and for the rate of the primary's clock.
     static let overdueMilliseconds: UInt64 = 75
-    /// A primary dates a change by its last reading of the clock, which may be a kernel tick old.
-    static let tickMilliseconds: UInt64 = 10
     /// How long a write that a primary has returned so often may still take to arrive. Without this, a key that is written
     /// all the time would starve it.
     static func graceMilliseconds(refusals: UInt8) -> UInt64 { refusals < 2 ? 0 : 1 << UInt64(min(refusals, 16)) }

@@ -78,15 +78,16 @@ struct Forwarder<Tag>: ~Copyable {
     ) {
         let now = turn.now.instant
         let slice = request.pointee.slice
-        var answerableTo: UInt8 = 0
+        request.pointee.address(to: peer, id: id, epoch: routes.epoch(of: slice), now)
         if request.pointee.isNonIdempotent, !request.pointee.mayBeDone, trustsReplicas(now) {
             if isGateway {
-                answerableTo = routes.replicaTag(of: slice, beside: peer)
-            } else if routes.mayReplicasRespond, worker < UInt16(UInt8.max) {
-                answerableTo = UInt8(worker) + 1
+                if let tag = routes.replicaTag(of: slice, beside: peer) {
+                    request.pointee.allowReplicaResponse(to: RequestFrame.toGateway, replicaTag: tag)
+                }
+            } else if routes.mayReplicasRespond, worker + 1 < RequestFrame.toGateway {
+                request.pointee.allowReplicaResponse(to: UInt8(worker) + 1)
             }
         }
-        request.pointee.address(to: peer, id: id, epoch: routes.epoch(of: slice), answerableTo: answerableTo, now)
         if request.pointee.isRemembered { sign(request, turn.context) }
         if request.pointee.hasAbandonableTime {
             request.pointee.setAbandonableTime(at: peer, &clocks, endsByTimeout: endsByTimeout, now)

@@ -28,7 +28,9 @@ package struct GatewayAccess: Hashable, Sendable {
 
     /// Returns whether the request is allowed, and removes from it what only a node may ask for.
     func admit(_ frame: inout RequestFrame) -> Bool {
-        if frame.id & RequestFrame.flushBit != 0 { frame.answerableTo = 0 }
+        if frame.answerableTo != RequestFrame.toGateway || frame.id & RequestFrame.flushBit != 0 {
+            frame.answerableTo = 0
+        }
         if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
         if frame.verb == .flush, frame.flags & FlushScope.filterFlag != 0 { return false }

@@ -139,7 +139,7 @@ struct PendingRequest<Tag> {
         switch substitute {
         case .execute, .drop: break
         case .executeIfUnchanged(let since):
-            let age = context.latestInstant.milliseconds(since: since) + AbandonedWrite.tickMilliseconds
+            let age = context.latestInstant.milliseconds(since: since) + ClockRates.tickMilliseconds
             frame.abandonedAgeMilliseconds = UInt32(clamping: sentAt == nil ? age : ClockRates.atMost(age))
         case .executeWithoutCreating: frame.parameters.options.remove(.creates)
         case .deleteKey:
@@ -196,17 +196,22 @@ struct PendingRequest<Tag> {
     @inline(__always)
     mutating func locateFrame(at bytes: UnsafeMutableRawBufferPointer) { self.bytes = bytes }
 
-    /// Prepares the frame for one attempt at `peer`.
-    ///
-    /// - Parameter answerableTo: see `RequestFrame`.
+    /// Prepares the frame for one attempt at `peer`, to which only that may respond.
     @inline(__always)
-    mutating func address(to peer: PeerNumber, id: UInt64, epoch known: UInt32, answerableTo: UInt8, _ now: Instant) {
+    mutating func address(to peer: PeerNumber, id: UInt64, epoch known: UInt32, _ now: Instant) {
         state = .forwarded(to: peer)
         sentAt = now
-        isAnswerable = answerableTo != 0
+        if isAnswerable { allowReplicaResponse(to: 0) }
         bytes.storeBytes(of: id.littleEndian, toByteOffset: RequestFrame.idOffset, as: UInt64.self)
-        bytes[RequestFrame.answerableOffset] = answerableTo
         bytes.storeBytes(of: max(known, epoch).littleEndian, toByteOffset: RequestFrame.epochOffset, as: UInt32.self)
+    }
+
+    /// Sets these fields of the `RequestFrame`. It clears the age, which `sign` writes afterwards.
+    @inline(__always)
+    mutating func allowReplicaResponse(to answerableTo: UInt8, replicaTag: UInt32 = 0) {
+        isAnswerable = answerableTo != 0
+        bytes[RequestFrame.answerableOffset] = answerableTo
+        bytes.storeBytes(of: replicaTag.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
     }
 
     /// Gives the frame a request id unless it has one, and its age if it may have been executed.

@@ -39,8 +39,8 @@ struct RouteTable: ~Copyable {
     /// Whether it is connected to every member of the topology, so that any replica can reply on a primary's behalf.
     private(set) var areAllConnected = false
 
-    /// The `Requester.shortTag` of each member by its number, and 0 for other numbers.
-    private var shortTags: [UInt8] = []
+    /// The `Requester.tag` of each member, by its number.
+    private var tags: [UInt32?] = []
 
     /// Whether any topology so far has named this node as a primary.
     private(set) var hasBeenPrimary = false
@@ -50,12 +50,12 @@ struct RouteTable: ~Copyable {
     /// Whether a replica may respond to a write in the primary's place.
     var mayReplicasRespond: Bool { areAllConnected && !topology.needsPrimaryResponses }
 
-    /// A gateway's `RequestFrame.answerableTo`: the slice's other owner, if there is one and it is connected.
-    func replicaTag(of slice: Int, beside primary: PeerNumber) -> UInt8 {
-        guard topology.ownerCount == 2, !topology.needsPrimaryResponses else { return 0 }
+    /// See `RequestFrame.replicaTag`: the slice's other owner, if there is one and it is connected.
+    func replicaTag(of slice: Int, beside primary: PeerNumber) -> UInt32? {
+        guard topology.ownerCount == 2, !topology.needsPrimaryResponses else { return nil }
         let first = topology.desired[2 * slice]
         let replica = first == primary ? topology.desired[2 * slice + 1] : first
-        return canAsk(replica) && Int(replica.value) < shortTags.count ? shortTags[Int(replica.value)] : 0
+        return canAsk(replica) && Int(replica.value) < tags.count ? tags[Int(replica.value)] : nil
     }
 
     /// Whether there are replicas that can answer for a silent primary.
@@ -198,10 +198,8 @@ struct RouteTable: ~Copyable {
     }
 
     private mutating func refreshTags() {
-        shortTags = Array(repeating: 0, count: Int(topology.peers.last?.number.value ?? 0) + 1)
-        for peer in topology.peers {
-            shortTags[Int(peer.number.value)] = Requester.shortTag(Requester.tag(of: peer.nodeGeneration))
-        }
+        tags = Array(repeating: nil, count: Int(topology.peers.last?.number.value ?? 0) + 1)
+        for peer in topology.peers { tags[Int(peer.number.value)] = Requester.tag(of: peer.nodeGeneration) }
     }
 
     private mutating func refreshConnected() {

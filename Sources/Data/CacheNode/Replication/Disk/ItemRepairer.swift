@@ -18,6 +18,8 @@ struct ItemRepairer {
     /// A replica that has been dropped for being late still has the item, and one that resyncs may. They are asked only so
     /// often on one stream.
     private static var attemptsOutOfSync: Int { 10 }
+    /// A replica counts as failed after this long without a link. Those of a process that starts may be replaced once.
+    private static var failedMilliseconds: UInt64 { 100 }
 
     private var repairs = ItemRepairs()
 
@@ -119,7 +121,8 @@ struct ItemRepairer {
         if isNeeded, now >= core.peers.restartAwaitedUntil { return false }
         let (lacking, peers) = (repairs[item]?.lacking ?? [], core.peers)
         return core.placement.hasOtherOwner(Slice.index(of: item.hash)) {
-            !lacking.contains($0) && !(isNeeded && peers[$0]?.hasFailed == true)
+            let failedAt = peers[$0].flatMap { $0.hasFailed ? $0.unreachableSince : nil } ?? now
+            return !lacking.contains($0) && !(isNeeded && now.milliseconds(since: failedAt) >= Self.failedMilliseconds)
         }
     }
 

@@ -9,7 +9,7 @@ extension ShardPlane {
     /// How many keys are granted, or were revoked a moment ago.
     package var grantCount: Int { features.grants.count }
 
-    /// Grants a key if it may, and fills in the frame. The lookup counts as an access.
+    /// Grants a key if it may, and fills in the frame. The lookup and the reported reads count as accesses.
     ///
     /// - Parameter holder: the link's bit; see `HolderBook`.
     /// - Returns: the key's value, which is valid until the shard changes; nil for a miss or a refusal.
@@ -53,6 +53,7 @@ extension ShardPlane {
         else { return nil }
         granted.endMilliseconds = until.nanoseconds / 1_000_000
         frame = granted
+        if value != nil { core.store.noteReads(Int(request.reads), hash: hash) }
         features.sampling.sampler.countReads(Int(request.reads), isHit: value != nil)
         return value
     }

@@ -33,6 +33,11 @@ struct PendingReplies: ~Copyable {
         /// Returns, once, the replica that replies in the primary's place and therefore delays its acknowledgements.
         mutating func takeDelayingReplica() -> NodeSlot? { delayingReplica.take() }
 
+        /// Leaves the replies to the primary, because the replica may get their writes in a resync, which names no requester.
+        mutating func forgetAnswerer(_ replica: NodeSlot) {
+            for index in answers.indices where answers[index].answerer == replica { answers[index].answerer = nil }
+        }
+
         /// Whether the positions never fall, and none is beyond `position`.
         func isOrdered(upTo position: UInt64) -> Bool {
             answers.last?.position ?? 0 <= position

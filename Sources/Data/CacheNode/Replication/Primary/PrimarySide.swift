@@ -195,7 +195,7 @@ struct PrimarySide: ~Copyable {
         else { return nil }
         if let gateway {
             let replica = core.peers[slot: answerer - 1]
-            let isReached = frame.answerableTo == Requester.shortTag(replica.tag) && !replica.isStopping
+            let isReached = frame.replicaTag == replica.tag && !replica.isStopping
             return isReached && core.capabilities.replicasRespondToGateways
                 ? Requester(.gateway(gateway), id: write.origin.id) : nil
         }
@@ -455,6 +455,7 @@ struct PrimarySide: ~Copyable {
         _ turn: inout Turn
     ) {
         let (peer, watermark) = (core.peers[slot: follower.replica].number, slice.watermark)
+        slice.answers.forgetAnswerer(follower.replica)
         let change = slice.beginChange()
         change.state.streams.open(
             follower.stream,
@@ -561,8 +562,9 @@ struct PrimarySide: ~Copyable {
     mutating func noteReader(_ replica: NodeSlot, isReader: Bool) { readers.note(replica, isReader: isReader) }
 
     /// Returns the slices that may have waited until the replica knows of its removal.
-    mutating func noteReader(_ replica: NodeSlot, appliedIndex: UInt64) -> [Int] {
-        readers.note(replica, appliedIndex: appliedIndex)
+    mutating func noteReader(_ replica: NodeSlot, _ request: ReadRequest) -> [Int] {
+        // A node of release 0.5 may report an index at which its slot is another generation's.
+        readers.note(replica, appliedIndex: request.appliedIndex, isRemembered: request.milliseconds != nil)
     }
 
     /// Records the replicas that a new view removes from the slice, because they may still have read permits.

@@ -24,6 +24,8 @@ struct ReaderWatch: Sendable {
     private var permits: [NodeSlot: Instant] = [:]
     /// The removed replicas by slice, without empty lists. A fenced node can leave thousands at once.
     private var losses: [Int: [Loss]] = [:]
+    /// How far each replica has applied the log. Its report may overtake this node's own copy of the entry.
+    private var appliedIndexes: [NodeSlot: UInt64] = [:]
     private var changedIndex: UInt64 = 0
     /// Nodes that have reported that they serve no replica reads.
     private var others: Set<NodeSlot> = []
@@ -53,7 +55,7 @@ struct ReaderWatch: Sendable {
     /// - Returns: false if the replica may have missed its own removal or a change of primary.
     mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, milliseconds: UInt16?, now: Instant) -> Bool {
         guard appliedIndex >= changedIndex else { return false }
-        let counted = milliseconds.map { ClockRates.atMost(UInt64($0) + AbandonedWrite.tickMilliseconds) } ?? .max
+        let counted = milliseconds.map { ClockRates.atMost(UInt64($0) + ClockRates.tickMilliseconds) } ?? .max
         permits[replica] = max(permits[replica] ?? now, now.advanced(byMilliseconds: min(counted, permitMilliseconds)))
         return true
     }
@@ -63,7 +65,7 @@ struct ReaderWatch: Sendable {
     /// - Parameter since: when this node began to serve the slice; nil if it does not. The previous primary may have
     ///   granted a permit up to that time.
     mutating func lose(_ replica: NodeSlot, of slice: Int, index: UInt64, servingSince since: Instant?, now: Instant) {
-        if others.contains(replica) { return }
+        if others.contains(replica) || appliedIndexes[replica] ?? 0 >= index { return }
         var loss = Loss(replica: replica, index: index, at: now)
         if let since {
             let until = max(permits[replica] ?? since, since.advanced(byMilliseconds: permitMilliseconds))
@@ -82,9 +84,11 @@ struct ReaderWatch: Sendable {
 
     /// A replica has applied the log up to an index, so it knows of its removals until then.
     ///
+    /// - Parameter isRemembered: it also counts for removals that this node has yet to apply.
     /// - Returns: slices that may have waited for it.
-    mutating func note(_ replica: NodeSlot, appliedIndex: UInt64) -> [Int] {
-        remove { $0.replica == replica && $0.index <= appliedIndex }.sorted()
+    mutating func note(_ replica: NodeSlot, appliedIndex: UInt64, isRemembered: Bool) -> [Int] {
+        if isRemembered { appliedIndexes[replica] = max(appliedIndexes[replica] ?? 0, appliedIndex) }
+        return remove { $0.replica == replica && $0.index <= appliedIndex }.sorted()
     }
 
     /// Returns the slices of the removed losses, in no particular order.

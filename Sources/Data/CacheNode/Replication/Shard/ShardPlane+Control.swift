@@ -164,8 +164,8 @@ extension ShardPlane {
 
     /// Records that a replica has applied the log up to an index. Replies no longer wait for it where it knows of its
     /// removal.
-    package mutating func noteReader(_ replica: NodeSlot, appliedIndex: UInt64, _ turn: inout Turn) {
-        for slice in primary.noteReader(replica, appliedIndex: appliedIndex) {
+    package mutating func noteReader(_ replica: NodeSlot, _ request: ReadRequest, _ turn: inout Turn) {
+        for slice in primary.noteReader(replica, request) {
             reconcile(core.slice(slice).beginChange(), &turn)
         }
     }
