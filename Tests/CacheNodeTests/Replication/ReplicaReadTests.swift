@@ -302,15 +302,17 @@ import Testing
     }
 
     /// The previous primary may have granted read permits, which outlast it.
-    @Test func `who begins without a replica waits for its permits`() throws {
+    @Test(arguments: [(ClusterVersion.fourth, 300), (.fifth, 137)] as [(ClusterVersion, UInt64)])
+    func `who begins without a replica waits for its permits`(version: ClusterVersion, milliseconds: UInt64) throws {
         let cluster = try cluster(3)
+        for index in 0..<3 { cluster.change(index) { shard, _ in shard.adopt(version) } }
         cluster.deaf = 2
         cluster.record(.end(cluster.nodes[2].nodeGeneration, isOver: true, reassignments: []))
         cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         try cluster.run()
         #expect(cluster.look(1) { $0.serves(cluster.slice) })
         #expect(cluster.request(1, .set, keys[0], "b") == .pending)
-        cluster.pass(299)
+        cluster.pass(milliseconds - 1)
         cluster.advance(1)
         #expect(cluster.answers(1).isEmpty)
         cluster.pass(1)

@@ -16,8 +16,8 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// How long this node's read permits last, counted from their request. With a longer one, a dead replica would delay
     /// writes by more than `writeDeadlineMilliseconds` and its removal do anyway.
     package var readMilliseconds: UInt64 = 100
-    /// How long a primary counts a permit whose length it does not know: that of a 0.5 node, or one that the previous
-    /// primary has granted. It includes the margin for the clocks' rates.
+    /// Below cluster version 5, how long a primary counts a permit whose length it does not know: that of a 0.5 node, or one
+    /// that the previous primary has granted. It includes the margin for the clocks' rates.
     package var readMillisecondsMax: UInt64 = 300
     /// The interval at which a replica renews its permit while clients read there. With a longer one, reads of a newly
     /// written value go to the primary for longer.

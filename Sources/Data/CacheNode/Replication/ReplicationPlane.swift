@@ -94,6 +94,8 @@ package struct ReplicationPlane: ~Copyable {
                     now: now
                 )
             }
+            // A node that catches up with the log would otherwise wait for this one's permits after removals long ago.
+            if peer.isReachable, let slot = peer.slot { reportApplied(to: slot, askedAt: nil, &turn) }
         case .forget(let peer): shards.withEach { $0.forgetPeer(peer, &turn) }
         case .interrupt(let peer): shards.withEach { $0.interrupt(peer, &turn) }
         case .ring(let topology):

@@ -591,5 +591,13 @@ struct PrimarySide: ~Copyable {
 
     mutating func expireReaders(now: Instant) { if !readers.isEmpty { readers.advance(to: now) } }
 
-    mutating func forgetReaders(_ configuration: ReplicationConfiguration) { readers = ReaderWatch(configuration) }
+    mutating func forgetReaders(_ core: borrowing ShardCore) {
+        readers = ReaderWatch(core.configuration)
+        limitPermits(core)
+    }
+
+    mutating func limitPermits(_ core: borrowing ShardCore) {
+        let (own, longest) = (core.configuration.readMilliseconds, core.configuration.readMillisecondsMax)
+        readers.limitPermits(toMilliseconds: own, longest: core.capabilities.hasShortPermits ? nil : longest)
+    }
 }

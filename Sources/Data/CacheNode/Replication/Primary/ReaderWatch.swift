@@ -19,7 +19,7 @@ struct ReaderWatch: Sendable {
     /// How long after a replica was removed its primary may still have permitted it reads: no longer than its lease.
     private let memoryMilliseconds: UInt64
     /// The longest that a permit lasts by this node's clock.
-    private let permitMilliseconds: UInt64
+    private var permitMilliseconds: UInt64
     /// When the read permit expires that this node has granted to each slot.
     private var permits: [NodeSlot: Instant] = [:]
     /// The removed replicas by slice, without empty lists. A fenced node can leave thousands at once.
@@ -37,6 +37,14 @@ struct ReaderWatch: Sendable {
 
     var isEmpty: Bool { losses.isEmpty }
 
+    /// - Parameter longest: nil if every member asks for permits of that length.
+    mutating func limitPermits(toMilliseconds asked: UInt64, longest: UInt64?) {
+        permitMilliseconds = longest ?? Self.counted(asked)
+    }
+
+    /// The replica's reading of its clock may be a kernel tick old.
+    private static func counted(_ asked: UInt64) -> UInt64 { ClockRates.atMost(asked + ClockRates.tickMilliseconds) }
+
     /// Records whether a node may serve replica reads.
     mutating func note(_ replica: NodeSlot, isReader: Bool) {
         if isReader { others.remove(replica) } else { others.insert(replica) }
@@ -51,11 +59,11 @@ struct ReaderWatch: Sendable {
     ///
     /// - Parameters:
     ///   - appliedIndex: how far the replica has applied the log.
-    ///   - milliseconds: see `ReadRequest`. The replica's reading of its clock may be a kernel tick old.
+    ///   - milliseconds: see `ReadRequest`.
     /// - Returns: false if the replica may have missed its own removal or a change of primary.
     mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, milliseconds: UInt16?, now: Instant) -> Bool {
         guard appliedIndex >= changedIndex else { return false }
-        let counted = milliseconds.map { ClockRates.atMost(UInt64($0) + ClockRates.tickMilliseconds) } ?? .max
+        let counted = milliseconds.map { Self.counted(UInt64($0)) } ?? .max
         permits[replica] = max(permits[replica] ?? now, now.advanced(byMilliseconds: min(counted, permitMilliseconds)))
         return true
     }

@@ -27,6 +27,8 @@ struct ShardCapabilities {
     var flushesByPrefix: Bool { version >= .fifth }
     /// An entry's `Requester` may be a gateway.
     var replicasRespondToGateways: Bool { version >= .fifth }
+    /// No member has the long read permits of release 0.5.
+    var hasShortPermits: Bool { version >= .fifth }
     /// A node fetches an item that its disk has lost from another node.
     var repairsLostItems: Bool { version >= .fourth && rules.repairsLostItems }
 }

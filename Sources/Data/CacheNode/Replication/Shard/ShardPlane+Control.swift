@@ -21,6 +21,7 @@ extension ShardPlane {
     package mutating func adopt(_ version: ClusterVersion) {
         core.adopt(version)
         features.evictions.adopt(core.capabilities)
+        primary.limitPermits(core)
         let limits = (pulled: core.configuration.pulledResyncsMax, pushed: core.configuration.pushedResyncsMax)
         primary.resyncs.slots.totalMax = core.capabilities.pullsResyncs ? limits.pulled : limits.pushed
     }

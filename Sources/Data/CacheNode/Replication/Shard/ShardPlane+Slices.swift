@@ -69,7 +69,7 @@ extension ShardPlane {
         }
         // The new log has different slots and indices.
         core.states.resetPermits(core.configuration)
-        primary.forgetReaders(core.configuration)
+        primary.forgetReaders(core)
     }
 
     // MARK: - Steps
