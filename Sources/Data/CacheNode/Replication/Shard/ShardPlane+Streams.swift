@@ -144,12 +144,13 @@ extension ShardPlane {
         target: Turn.Target,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        // If the entry names a requester, this replica responds to that, and the primary can wait.
+        // If this replica responds to a member, the primary can wait. A gateway's next read of the key would wait with it.
+        let mayWait = if case .member = entry.requester?.coordinator { true } else { false }
         let delivery = ReplicaSide.Delivery(
             slice: core.slice(entry.slice),
             stream: entry.stream,
             target: target,
-            isUrgent: entry.requester == nil
+            isUrgent: !mayWait
         )
         var result = try replica.receive(entry, body: body, from: peer, delivery, &features, &core, &turn)
         while result == .handedOff {
