@@ -75,6 +75,18 @@ class GatewayWriteTest(Gateways):
         talks = [self.talk(gateway.client, ("shop", PASSWORD)) for gateway in gateways for _ in range(3)]
         return cluster, CheckedWriter(talks, [*cluster.process_ids().values(), *(each.pid for each in gateways)])
 
+    def test_replicas_respond_to_gateways_with_keys_at_nodes_with_16_workers(self) -> None:
+        cluster, writer = self.writer(3, workers=16)
+
+        def have_responded() -> bool:
+            writer.slow_writes("at rest", 1000)
+            return total(cluster, 'henge_gateway_replica_responses_total{result="sent"}') >= 1000
+
+        soon("responses of replicas", have_responded)
+        self.assertEqual(total(cluster, 'henge_gateway_replica_responses_total{result="omitted"}'), 0)
+
+    @support.long
+    @support.quiet
     def test_writes_of_gateways_with_keys_are_prompt_at_nodes_with_16_workers(self) -> None:
         _, writer = self.writer(3, workers=16)
         self.assertEqual(writer.slow_writes("at rest", 3000), [])

@@ -87,7 +87,7 @@ import Testing
         let (node, own) = (TestWorker(), try link(8))
         node.plane.open(own)
         node.turn.backlog.add(2 * node.plane.configuration.buffers.responseBacklogBytes, for: own.peer)
-        #expect(targets(node, for: own) == [])
+        #expect(targets(node, for: own) == [] && node.plane.counters.omittedReplicaResponses == 1)
     }
 
     /// A replica would close its link to the primary over such an entry.

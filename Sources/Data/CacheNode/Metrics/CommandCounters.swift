@@ -57,6 +57,9 @@ package struct CommandCounters: Counts, Hashable {
     package var unleasedReads: UInt64 = 0
     /// Of `gatewayHits` and `gatewayMisses`, those that gateways answered by themselves and reported.
     package var gatewayLocalReads: UInt64 = 0
+    /// Responses to gateways' writes that this node sent as their replica, and those that it left out.
+    package var replicaResponses: UInt64 = 0
+    package var omittedReplicaResponses: UInt64 = 0
     package var logins: UInt64 = 0
     package var refusedLogins: UInt64 = 0
 
@@ -83,6 +86,8 @@ package struct CommandCounters: Counts, Hashable {
         localReads += routing.localReads
         unleasedReads += routing.unleasedReads
         gatewayLocalReads += routing.gatewayLocalReads
+        replicaResponses += routing.replicaResponses
+        omittedReplicaResponses += routing.omittedReplicaResponses
     }
 }
 
@@ -108,4 +113,6 @@ struct RoutingCounters {
     var localReads: UInt64 = 0
     var unleasedReads: UInt64 = 0
     var gatewayLocalReads: UInt64 = 0
+    var replicaResponses: UInt64 = 0
+    var omittedReplicaResponses: UInt64 = 0
 }

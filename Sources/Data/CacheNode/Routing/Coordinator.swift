@@ -87,8 +87,8 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// The node to ask first. Retries go to the primary.
     @inline(__always)
-    func destination(_ slice: Int, isPlainRead: Bool, _ now: Instant) -> PeerNumber {
-        isPlainRead && forwarder.trustsReplicas(now) ? routes.nearestNode(for: slice) : routes.primary(of: slice)
+    func destination(_ slice: Int, mayReadCopy: Bool, _ now: Instant) -> PeerNumber {
+        mayReadCopy && forwarder.trustsReplicas(now) ? routes.nearestNode(for: slice) : routes.primary(of: slice)
     }
 
     // MARK: - Topology and connections
@@ -377,7 +377,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .holders: break
         case .refill: request.pointee.endRefillWait(isTimeout: wait.until <= now, now)
         case .window, .fetch, .clientRoom, .replicaStep:
-            peer = destination(slice, isPlainRead: request.pointee.isPlainRead, now)
+            peer = destination(slice, mayReadCopy: request.pointee.mayReadCopy, now)
         }
         attempt(id, request, at: peer, isDiskLate: isDiskLate, &delegate, &turn)
     }
@@ -435,7 +435,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return nil
     }
 
-    /// The same for one whose key gateways may still read locally.
+    /// The same for one whose key holders may still read locally.
     mutating func awaitHolders(
         _ frame: RequestFrame,
         hash: UInt64,

@@ -95,6 +95,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             since: now,
             deadline: now.advanced(byMilliseconds: patience)
         )
+        request.mayReadCopy = entry.pointee.mayReadCopy
         if configuration.rules.forwardsWritesAsOverdue { request.noteWait(since: suspension.waitsSince) }
         if now < suspension.overdueUntil, configuration.rules.forwardsWritesAsOverdue { request.markOverdue() }
         if isExecuted {

@@ -343,9 +343,19 @@ struct PeerRequestServer {
     }
 
     /// Responds to a gateway's write as its replica. The gateway retries at the primary if this is left out.
-    func complete(_ completion: Turn.Completion, onGatewayLink link: UInt32, _ turn: inout Turn) {
+    func complete(
+        _ completion: Turn.Completion,
+        onGatewayLink link: UInt32?,
+        _ counters: inout RoutingCounters,
+        _ turn: inout Turn
+    ) {
         // The gateway's writes come through other nodes, so not reading from it would not bound the link's backlog.
-        guard turn.backlog.bytes(for: GatewayLink.peer(ofLink: link)) < 2 * buffers.responseBacklogBytes else { return }
+        guard let link, turn.backlog.bytes(for: GatewayLink.peer(ofLink: link)) < 2 * buffers.responseBacklogBytes
+        else {
+            counters.omittedReplicaResponses &+= 1
+            return
+        }
+        counters.replicaResponses &+= 1
         turn.send(to: .link(link)) { ResponseFrame(id: completion.origin.id, completion.reply.head).append(to: &$0) }
     }
 

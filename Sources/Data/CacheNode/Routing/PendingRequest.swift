@@ -33,6 +33,8 @@ struct PendingRequest<Tag> {
     let isRemembered: Bool
     let isRead: Bool
     let isPlainRead: Bool
+    /// See `RoutedRequest`.
+    var mayReadCopy = false
     let returnsValue: Bool
     /// Whether the frame has an `abandonableAt`, so that a copy which is stuck on a link spares later writes.
     let hasAbandonableTime: Bool

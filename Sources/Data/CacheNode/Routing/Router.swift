@@ -162,7 +162,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         guard entry.pointee.shard >= 0, let shards else {
             let (slice, now) = (Int(entry.pointee.slice), turn.now.instant)
-            let peer = coordinator.destination(slice, isPlainRead: entry.pointee.mayReadCopy, now)
+            let peer = coordinator.destination(slice, mayReadCopy: entry.pointee.mayReadCopy, now)
             sendAway(entry, to: peer, caller, &delegate, &turn)
             return
         }
@@ -517,7 +517,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func fetch(_ id: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
         guard let request = coordinator.requests[id] else { preconditionFailure("request \(id) is not deferred") }
         let now = turn.now.instant
-        let peer = coordinator.destination(request.pointee.slice, isPlainRead: request.pointee.isPlainRead, now)
+        let peer = coordinator.destination(request.pointee.slice, mayReadCopy: request.pointee.mayReadCopy, now)
         coordinator.requests.resume(id, request, at: peer, now)
         if request.pointee.row == nil { coordinator.attempt(id, request, at: peer, &delegate, &turn) }
     }
@@ -536,8 +536,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Completes a write that waited for its replicas. It is either replicated, or its outcome is unknown.
     mutating func complete(_ completion: Turn.Completion, _ delegate: inout Delegate, _ turn: inout Turn) {
         if let gateway = completion.gateway {
-            if let link = gatewayLinks[gateway] { server.complete(completion, onGatewayLink: link, &turn) }
-            return
+            return server.complete(completion, onGatewayLink: gatewayLinks[gateway], &coordinator.counters, &turn)
         }
         let origin = completion.origin
         if origin.link == 0, Sweeps.isSweep(origin.id) {

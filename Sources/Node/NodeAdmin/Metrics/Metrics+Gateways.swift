@@ -110,6 +110,14 @@ extension Metrics {
         page.sample(requests, [("operation", "read"), ("status", "hit")], commands.gatewayHits)
         page.sample(requests, [("operation", "read"), ("status", "miss")], commands.gatewayMisses)
         page.sample(requests, [("operation", "write"), ("status", "done")], commands.gatewayWrites)
+        let responses = "henge_gateway_replica_responses_total"
+        page.family(
+            responses,
+            "counter",
+            "Responses to gateways' writes that were left to this node as the replica. It omits one if the link is gone or full."
+        )
+        page.sample(responses, [("result", "sent")], commands.replicaResponses)
+        page.sample(responses, [("result", "omitted")], commands.omittedReplicaResponses)
         let reported = [("read", statistics.latencies.reads), ("write", statistics.latencies.writes)]
         page.family(duration, "histogram", "Seconds that clients waited at the gateways that report to this node.")
         for (operation, part) in reported { page.histogram(duration, [("operation", operation)], part.histogram) }

@@ -422,7 +422,7 @@ struct PrimarySide: ~Copyable {
     /// Returns the keeper's next step; nil once there is none.
     ///
     /// - Parameters:
-    ///   - isHeld: gateways may still read keys of the slice locally, so the next primary must not begin.
+    ///   - isHeld: holders may still read keys of the slice locally, so the next primary must not begin.
     ///   - waiting: gets what the slice waits for, if a later tick may bring a step.
     func nextStep(
         _ change: borrowing StateChange,

@@ -16,7 +16,7 @@ package enum Execution {
     case elsewhere(PeerNumber)
     /// A limit is reached. Nothing took effect, and the request is to wait at its coordinator.
     case later
-    /// Gateways may still read the key locally. Nothing took effect, and the request has to be executed again.
+    /// Holders may still read the key locally. Nothing took effect, and the request has to be executed again.
     case awaitsHolders(until: Instant)
 }
 
@@ -25,7 +25,7 @@ enum FlushExecution {
     case done
     /// The flush has taken effect here. A completion follows when the replicas have it.
     case awaitsReplicas
-    /// This node does not serve the slice now, too many writes wait, or gateways may still read its keys locally.
+    /// This node does not serve the slice now, too many writes wait, or holders may still read its keys locally.
     case elsewhere
     /// The slice has too many `FlushRules` for another one.
     case awaitsSweep

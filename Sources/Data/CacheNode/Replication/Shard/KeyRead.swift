@@ -48,7 +48,7 @@ enum Lookup<Hit> {
     case hit(Hit)
     case miss
     /// This node may not answer, or the read has to name who recomputes the value, which is a write, or the item is
-    /// lost here, or it is missing while a gateway may still have it.
+    /// lost here, or it is missing while a holder may still have it.
     case elsewhere
     /// The read has to wait for the item's disk record, and then be executed again from the start.
     case awaitsItem
