@@ -37,6 +37,10 @@ class CheckedWriter:
         assert found == expected, f"counter:{number} gave {found!r} instead of {expected!r}"
         self._count += 1
 
+    def store(self, count: int) -> None:
+        for number in range(count):
+            assert next(self._talks).set(f"key:{number}", "v") == "STORED"
+
     def slow_writes(self, title: str, count: int, is_done: Callable[[], bool] = lambda: True) -> list[float]:
         """Writes at least `count` times, and returns the seconds of the slow writes that the host did not stall."""
         times = []
@@ -77,9 +81,10 @@ class GatewayWriteTest(Gateways):
 
     def test_replicas_respond_to_gateways_with_keys_at_nodes_with_16_workers(self) -> None:
         cluster, writer = self.writer(3, workers=16)
+        writer.slow_writes("at rest", 1000)
 
         def have_responded() -> bool:
-            writer.slow_writes("at rest", 1000)
+            writer.store(1000)
             return total(cluster, 'henge_gateway_replica_responses_total{result="sent"}') >= 1000
 
         soon("responses of replicas", have_responded)

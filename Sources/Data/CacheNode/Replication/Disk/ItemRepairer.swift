@@ -119,7 +119,12 @@ struct ItemRepairer {
     ) -> Bool {
         guard core.store.repairsLostItems, core.configuration.rules.repairsAwaitAbsentReplicas else { return false }
         if isNeeded, now >= core.peers.restartAwaitedUntil { return false }
-        let (lacking, peers) = (repairs[item]?.lacking ?? [], core.peers)
+        let (repair, peers) = (repairs[item], core.peers)
+        // A replica that is back, and has been asked in vain, is not asked again.
+        let asked = core.slice(ofKey: item.hash).state.streams.all.filter {
+            repair?.requests[$0.id] ?? 0 >= Self.attemptsOutOfSync
+        }
+        let lacking = (repair?.lacking ?? []) + asked.map(\.peer)
         return core.placement.hasOtherOwner(Slice.index(of: item.hash)) {
             let failedAt = peers[$0].flatMap { $0.hasFailed ? $0.unreachableSince : nil } ?? now
             return !lacking.contains($0) && !(isNeeded && now.milliseconds(since: failedAt) >= Self.failedMilliseconds)
