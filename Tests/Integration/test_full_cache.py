@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import support
 from harness import nodes
 from harness.cluster_watch import FENCED, TRANSFERRED, ClusterWatch
-from harness.full_cache import RECENT_EVERY, FullCache, Values
+from harness.full_cache import RECENT_EVERY, Census, FullCache, Values
 from harness.generator import Generator
 from harness.memory_watch import MIB, OVERHEAD_BYTES, MemoryWatch
 from support import reports
@@ -31,12 +31,23 @@ class FullCacheTest(RollingTest):
     def total(self, metric: str) -> float:
         return sum(self.nodes.metrics(name)[metric] for name in self.running())
 
+    def census_at_rest(self, cache: FullCache) -> Census:
+        """The nodes still follow each other's evictions for a moment after a fill."""
+        counts = [cache.census(self.nodes.clients())]
+
+        def is_unchanged() -> bool:
+            counts.append(cache.census(self.nodes.clients()))
+            return counts.pop(0) == counts[0]
+
+        self.until("the end of the fill's evictions", is_unchanged)
+        return counts[0]
+
     @contextlib.contextmanager
     def keeping_a_full_cache(self, paused: str | None = None) -> Iterator[None]:
         cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed)
         cache.fill_and_age(self.nodes.clients())
         self.nodes.wait_settled()
-        before = cache.census(self.nodes.clients())
+        before = self.census_at_rest(cache)
         with MemoryWatch(self.nodes.process_ids).running() as memory, ClusterWatch(self.nodes).running() as watch:
             yield
             self.nodes.wait_settled()
