@@ -498,8 +498,9 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Whether this voter takes a closed connection as a sign that the node's process is gone.
     package func presumesGone(_ node: NodeID) -> Bool { overload.isDisconnected(node) }
 
-    /// The connection to a node works. A new generation pings and registers at once, because what it sent before was lost.
+    /// A connection works. Earlier messages may be lost, so a pull is repeated, and a new generation pings and registers.
     package mutating func noteConnection(now: Instant) {
+        if !pace.isLarge { feed.nextPull = min(feed.nextPull, now.advanced(byMilliseconds: 2)) }
         guard appliedIndex > 0, table.slot(of: nodeGeneration) == nil else { return }
         // In a large cluster, connections keep coming after the voters have answered.
         if pace.isLarge, isLed { return }
