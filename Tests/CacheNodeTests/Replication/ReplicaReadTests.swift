@@ -246,18 +246,22 @@ import Testing
         #expect(cluster.answers(0).first == .stored)
     }
 
-    @Test func `a replica that knows that it is none is not waited for`() throws {
-        let cluster = try cluster(3)
-        permit(cluster, to: 2)
-        cluster.request(0, .set, keys[0], "b")
+    private func dropReplica(_ cluster: TestCluster, _ node: Int) throws {
         let drop = SliceChange(
-            .drop(cluster.nodes[2].nodeGeneration),
+            .drop(cluster.nodes[node].nodeGeneration),
             sender: cluster.nodes[0].nodeGeneration,
             knownIndex: .max,
             slices: [cluster.slice..<(cluster.slice + 1)]
         )
         cluster.record(.change(drop))
         try cluster.run()
+    }
+
+    @Test func `a replica that knows that it is none is not waited for`() throws {
+        let cluster = try cluster(3)
+        permit(cluster, to: 2)
+        cluster.request(0, .set, keys[0], "b")
+        try dropReplica(cluster, 2)
         #expect(cluster.answers(0).isEmpty)
         permit(cluster, to: 2)
         #expect(cluster.answers(0) == [.stored])
@@ -268,14 +272,7 @@ import Testing
         let cluster = try cluster(3)
         permit(cluster, to: 2, appliedIndex: cluster.table.appliedIndex + 1)
         cluster.request(0, .set, keys[0], "b")
-        let drop = SliceChange(
-            .drop(cluster.nodes[2].nodeGeneration),
-            sender: cluster.nodes[0].nodeGeneration,
-            knownIndex: .max,
-            slices: [cluster.slice..<(cluster.slice + 1)]
-        )
-        cluster.record(.change(drop))
-        try cluster.run()
+        try dropReplica(cluster, 2)
         #expect(cluster.answers(0) == [.stored])
     }
 
