@@ -118,6 +118,22 @@ import Testing
         #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
     }
 
+    @Test func `a node reports at once that its disk is no longer saturated`() {
+        var (board, slow) = (HealthBoard(), DiskEvidence())
+        slow.busyPercent = 100
+        _ = board.report(of: nodes[0], findings: [], disk: slow, now: time(0))
+        #expect(board.report(of: nodes[0], findings: [], disk: DiskEvidence(), now: time(100)) == SicknessReport())
+    }
+
+    @Test func `a node does not report what its disk did before a pause`() {
+        var (board, slow) = (HealthBoard(), DiskEvidence())
+        slow.busyPercent = 100
+        let reported = [0, 10_000, 10_100, 10_500].map { (now: UInt64) in
+            board.report(of: nodes[0], findings: [], disk: slow, now: time(now))?.disk
+        }
+        #expect(reported == [slow, nil, nil, slow])
+    }
+
     @Test func `the probation doubles with each relapse`() {
         var (judge, now) = (QuarantineJudge(), UInt64(0))
         var seconds: [UInt64] = []

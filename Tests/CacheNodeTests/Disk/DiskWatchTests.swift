@@ -34,6 +34,14 @@ import Testing
         #expect(result.busyPercent == 0)
     }
 
+    @Test func `a pause of the process ends the evidence from before it`() {
+        let result = evidence(intervals: 9) { interval, sample in
+            sample.log.state = interval < 8 ? .stalled : .working
+            if interval == 8 { sample.time = sample.time.advanced(byMilliseconds: 10_000) }
+        }
+        #expect(result == DiskEvidence())
+    }
+
     @Test func `errors count only while they go on, and only at a minority`() {
         let (idle, failing) = (evidence { _, _ in }, evidence { $1.unreadableItems += 1 })
         #expect(idle == DiskEvidence())

@@ -17,6 +17,9 @@ struct HealthBoard: Sendable {
     /// Reports of a fault that the disks share end up to so long after each other.
     private static let diskFailureMilliseconds: UInt64 = 6000
     private static let saturationMilliseconds: UInt64 = 3000
+    /// A longer time between two reviews is a pause of the process. `DiskWatch` then withdraws its evidence, on another thread.
+    private static let pauseMilliseconds: UInt64 = 2000
+    private static let withdrawalMilliseconds: UInt64 = 500
 
     private var entries: [Entry] = []
     private var lateAnswers: [(node: NodeID, at: Instant)] = []
@@ -24,6 +27,10 @@ struct HealthBoard: Sendable {
     private var diskFailures: [NodeID: Instant] = [:]
     /// Each member's last report of a saturated disk, if that was recently.
     private var saturations: [Entry] = []
+    /// The time of the last review, if that had evidence about this node's disk.
+    private var diskReviewedAt: Instant?
+    /// Until then, that evidence may date from before a pause, when all disks may have been as bad.
+    private var diskOutdatedUntil = Instant(nanoseconds: 0)
 
     var isEmpty: Bool { entries.isEmpty && lateAnswers.isEmpty && diskFailures.isEmpty && saturations.isEmpty }
 
@@ -58,6 +65,11 @@ struct HealthBoard: Sendable {
         lateAnswers.removeAll { now.milliseconds(since: $0.at) >= Self.suspicionMilliseconds }
         diskFailures = diskFailures.filter { now.milliseconds(since: $0.value) < Self.diskFailureMilliseconds }
         saturations.removeAll { now.milliseconds(since: $0.at) >= Self.saturationMilliseconds }
+        if let diskReviewedAt, now.milliseconds(since: diskReviewedAt) > Self.pauseMilliseconds {
+            diskOutdatedUntil = now.advanced(byMilliseconds: Self.withdrawalMilliseconds)
+        }
+        diskReviewedAt = disk == DiskEvidence() ? nil : now
+        let disk = now < diskOutdatedUntil ? DiskEvidence() : disk
         var report = SicknessReport()
         // If all members named the worst one, a distant or sick member would hide every other.
         let named = entries.filter { $0.sender != own }.compactMap(\.report.suspect)
@@ -70,6 +82,7 @@ struct HealthBoard: Sendable {
             findings.map(\.node) != (last?.report.findings ?? []).map(\.node)
             || (report.suspect != nil && last?.report.suspect == nil)
             || disk.isFailing != (last?.report.disk.isFailing ?? false)
+            || (!disk.isSaturated && last?.report.disk.isSaturated == true)
         let isDue = last.map { now.milliseconds(since: $0.at) >= Self.repeatMilliseconds } ?? true
         guard isNews || (isDue && report != SicknessReport()) else { return nil }
         note(report, from: own, now: now)

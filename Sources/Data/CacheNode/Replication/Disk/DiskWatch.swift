@@ -14,7 +14,8 @@ package struct DiskWatch: Sendable {
     private static let intervalCount = 6
     /// A fault counts once it shows in so many of the intervals, and until it shows in none.
     private static let faultyIntervalsMin = 4
-    /// A longer interval is a pause of the process, for which the disk is not to blame.
+    /// A longer interval is a pause of the process, for which the disk is not to blame. The evidence from before
+    /// it is outdated.
     private static let pauseMilliseconds: UInt64 = 2000
 
     private var samples: [Sample] = []
@@ -35,7 +36,7 @@ package struct DiskWatch: Sendable {
 
     mutating func note(_ last: Sample) -> DiskEvidence {
         let isPause = samples.last.map { last.time.milliseconds(since: $0.time) > Self.pauseMilliseconds } == true
-        if exchange(&endsWithPause, with: isPause) || isPause { samples = [] }
+        if exchange(&endsWithPause, with: isPause) || isPause { (samples, evidence) = ([], DiskEvidence()) }
         samples = samples.suffix(Self.intervalCount) + [last]
         guard samples.count > Self.faultyIntervalsMin, let first = samples.first else { return evidence }
         let failedCount = zip(samples, samples.dropFirst()).count { old, new in
