@@ -73,6 +73,7 @@ public final class DiskLog: @unchecked Sendable {
     private var label: DiskLabel?
     private var budget: WriteBudget
     private var credit: CopyCredit
+    private var admissions = AdmissionQueue()
     /// True from `begin` until `freeze`.
     private var isRunning = false
     private var isEnabled = false
@@ -286,6 +287,15 @@ public final class DiskLog: @unchecked Sendable {
     /// `none` while the disk is stalled or failing, so that it does not stop the node.
     public func pressure(now: Instant) -> Pressure {
         locked { backlog == .none || !isRunning || !isEnabled || hasStopped(now) ? .none : backlog }
+    }
+
+    /// Whether a primary may execute a write that brings so many bytes into memory. Refused writes get their turn in order.
+    public func admitsWrite(of hash: UInt64, bytes: Int, now: Instant) -> Bool {
+        locked {
+            guard isRunning, isEnabled, !hasStopped(now) else { return true }
+            let room = backlog == .none ? configuration.bufferBytes / 2 - queue.pendingBytes : 0
+            return admissions.admits(hash, bytes: bytes, roomBytes: room, now: now)
+        }
     }
 
     /// Whether the log works and is not behind.

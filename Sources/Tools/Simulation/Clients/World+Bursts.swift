@@ -5,8 +5,8 @@ import CacheStore
 
 struct BurstItem {
     var valueBytes: Int
-    /// When its write was sent.
-    var storedAt: UInt64 = 0
+    /// When its write was sent; nil if that has failed.
+    var storedAt: UInt64?
 }
 
 extension World {
@@ -19,8 +19,9 @@ extension World {
         let failed = countFailures(of: numbers, expecting: .line) {
             self.burstItems[$0].storedAt = self.time
             return "set b\($0) 0 0 \(valueBytes)\r\n\(self.burstValue($0))\r\n"
-        } isGood: { _, answer, _ in
-            answer.line == "STORED"
+        } isGood: { number, answer, _ in
+            if answer.line != "STORED" { self.burstItems[number].storedAt = nil }
+            return answer.line == "STORED"
         }
         log("a burst of \(count) items took \((time - began) / 1_000_000) ms")
         if failed > 0 { fail("\(failed) of \(count) writes of a burst have failed") }

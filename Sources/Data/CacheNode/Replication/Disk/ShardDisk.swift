@@ -53,7 +53,8 @@ struct ShardDisk {
         let needsRecord = needsItem && core.store.isOnDisk(hash: hash, now: now)
         // Whatever enters the memory pushes as much out of it.
         if needsRecord || frame.value.count >= max(1, disk.configuration.itemBytesMin),
-            core.configuration.rules.throttlesForDisk, disk.pressure(now: now.instant) != .none
+            core.configuration.rules.throttlesForDisk,
+            !disk.admitsWrite(of: hash, bytes: frame.value.count, now: now.instant)
         {
             core.counters.diskThrottledRequests += 1
             return .later
