@@ -25,6 +25,13 @@ package struct ReplicationPlane: ~Copyable {
     private var ring: Topology
     /// How far the shards have applied the log, and on which fork.
     private var applied: (index: UInt64, branch: UInt64) = (0, 0)
+    /// See `ItemRepairer.branch`.
+    private var repairBranch: UInt64? {
+        didSet {
+            let branch = repairBranch
+            if branch != oldValue { shards.withEach { $0.features.disk.repairs.branch = branch } }
+        }
+    }
     /// Whether this generation has a slot there. Otherwise its applied index would count for the slot's next generation.
     private var hasSlot = false
     private var tableCount: UInt64 = 0
@@ -116,7 +123,7 @@ package struct ReplicationPlane: ~Copyable {
             shards.withEach { $0.stop() }
         case .quarantine(let isOn): shards.withEach { $0.setQuarantined(isOn) }
         case .checkpoint:
-            (hasCheckpoint, diskWork) = (true, nil)
+            (hasCheckpoint, diskWork, repairBranch) = (true, nil, nil)
             let origin = StoreCheckpoint.Origin(
                 nodeGeneration: nodeGeneration,
                 branch: applied.branch,
@@ -127,6 +134,7 @@ package struct ReplicationPlane: ~Copyable {
             turn.signals.append(.checkpoint(checkpoint))
         case .forgetSlices:
             shards.disk?.disown()
+            repairBranch = nil
             shards.withEach { $0.forgetSlices(&turn) }
         case .forgetWrites:
             sampleWrites()
@@ -166,7 +174,10 @@ package struct ReplicationPlane: ~Copyable {
         sampleWrites()
         writes.advance(to: table.appliedIndex)
         // Until all shards have the table, the store has items of two branches.
-        if table.branches.branchID != applied.branch { shards.disk?.setLabel(nil) }
+        if table.branches.branchID != applied.branch {
+            shards.disk?.setLabel(nil)
+            repairBranch = nil
+        }
         applied = (table.appliedIndex, table.branches.branchID)
         tableCount += 1
         let own = table.slot(of: nodeGeneration)
@@ -199,7 +210,10 @@ package struct ReplicationPlane: ~Copyable {
                 }
             }
         }
-        if own != nil { shards.disk?.setLabel(DiskLabel(branch: applied.branch, appliedIndex: applied.index)) }
+        if own != nil {
+            shards.disk?.setLabel(DiskLabel(branch: applied.branch, appliedIndex: applied.index))
+            repairBranch = applied.branch
+        }
         // They need not wait until this node's read permit has expired.
         for slot in left.sorted() { reportApplied(to: slot, askedAt: nil, &turn) }
     }

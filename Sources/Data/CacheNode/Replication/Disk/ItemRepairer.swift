@@ -20,8 +20,13 @@ struct ItemRepairer {
     private static var attemptsOutOfSync: Int { 10 }
     /// A replica counts as failed after this long without a link. Those of a process that starts may be replaced once.
     private static var failedMilliseconds: UInt64 { 100 }
+    /// Replicas that stop or are quarantined are asked so often. Their disks may be the reason.
+    private static var attemptsWithoutStream: Int { 3 }
 
     private var repairs = ItemRepairs()
+    /// The branch of the log that all items belong to; nil while that is unknown, and after a checkpoint. Within a branch a
+    /// version has one value, so it takes the place of the stream for a replica that has none.
+    var branch: UInt64?
 
     var isIdle: Bool { repairs.isEmpty }
 
@@ -61,7 +66,10 @@ struct ItemRepairer {
             return lost != nil
         }
         repairs.begin(item, isNeeded: isNeeded)
-        if sources.isEmpty { return true }
+        if sources.isEmpty {
+            askWithoutStream(for: item, core, &turn)
+            return true
+        }
         // A replica would deny having a write that is still on its way.
         let oldestPending = core.slice(ofKey: hash).answers.first?.version ?? .max
         guard let repair = repairs[item], repair.dueAt <= now.instant, item.version < oldestPending else { return true }
@@ -93,8 +101,29 @@ struct ItemRepairer {
 
     /// Evicts the lost item of a hash if only an absent replica may have it.
     func stopAwaitingReplica(for hash: UInt64, _ core: inout ShardCore, now: Now) {
-        guard let item = core.store.lostItem(hash: hash, now: now), hasNobodyToAsk(for: item, core) else { return }
+        guard let item = core.store.lostItem(hash: hash, now: now), hasNobodyToAsk(for: item, core),
+            streamlessSources(of: item, core, now: now.instant).isEmpty
+        else { return }
         core.store.evict(item, followsPeer: false, now: now)
+    }
+
+    /// The replicas that stop or are quarantined, and may still supply the item. They have no stream, but keep their items.
+    private func streamlessSources(of item: LostItem, _ core: borrowing ShardCore, now: Instant) -> [PeerNumber] {
+        guard core.capabilities.repairsWithoutStream, let branch else { return [] }
+        let repair = repairs[item]
+        if let repair, repair.requests[branch] ?? 0 >= Self.attemptsWithoutStream, repair.dueAt <= now { return [] }
+        let (peers, placement) = (core.peers, core.placement)
+        return peers.members.filter { $1.isStopping && $1.isReachable }.keys.sorted().filter { peer in
+            repair?.lacking.contains(peer) != true && placement.hasOtherOwner(Slice.index(of: item.hash)) { $0 == peer }
+        }
+    }
+
+    private mutating func askWithoutStream(for item: LostItem, _ core: borrowing ShardCore, _ turn: inout Turn) {
+        let (sources, now) = (streamlessSources(of: item, core, now: turn.now.instant), turn.now.instant)
+        guard let branch, !sources.isEmpty, let repair = repairs[item], repair.dueAt <= now else { return }
+        repairs.noteRequest(item.hash, on: branch, now: now)
+        let request = RepairFrame(.request, stream: branch, InventoryEntry(hash: item.hash, version: item.version))
+        for peer in sources { turn.send(to: .peer(peer)) { request.append(to: &$0) } }
     }
 
     /// A primary evicts a lost item once no replica is left to ask or to wait for. Returns whether it did.
@@ -110,7 +139,8 @@ struct ItemRepairer {
         Self.decidesContent(of: core.slice(ofKey: item.hash)) && sources(of: item, core).isEmpty
     }
 
-    /// Whether the ring names a replica that has not denied having the item. A request waits for it only during a restart.
+    /// Whether the ring names a replica that has not denied having the item. A request waits for it only during a restart,
+    /// or while it is being asked.
     private func awaitsAbsentReplica(
         _ item: LostItem,
         isNeeded: Bool,
@@ -118,6 +148,7 @@ struct ItemRepairer {
         now: Instant
     ) -> Bool {
         guard core.store.repairsLostItems, core.configuration.rules.repairsAwaitAbsentReplicas else { return false }
+        if isNeeded, !streamlessSources(of: item, core, now: now).isEmpty { return true }
         if isNeeded, now >= core.peers.restartAwaitedUntil { return false }
         let (repair, peers) = (repairs[item], core.peers)
         // A replica that is back, and has been asked in vain, is not asked again.
@@ -126,6 +157,7 @@ struct ItemRepairer {
         }
         let lacking = (repair?.lacking ?? []) + asked.map(\.peer)
         return core.placement.hasOtherOwner(Slice.index(of: item.hash)) {
+            if isNeeded, peers[$0]?.isQuarantined == true { return false }
             let failedAt = peers[$0].flatMap { $0.hasFailed ? $0.unreachableSince : nil } ?? now
             return !lacking.contains($0) && !(isNeeded && now.milliseconds(since: failedAt) >= Self.failedMilliseconds)
         }
@@ -168,11 +200,9 @@ struct ItemRepairer {
         let (hash, slice, now) = (frame.wanted.hash, core.slice(ofKey: frame.wanted.hash), turn.now)
         let isPrimary = Self.decidesContent(of: slice)
         // Another branch of the log may have given the version to a different value.
-        guard
+        let hasStream =
             isPrimary ? slice.stream(frame.stream, to: peer) != nil : slice.follows(frame.stream, of: peer, core.peers)
-        else {
-            return nil
-        }
+        guard hasStream || (frame.stream == branch && isPrimary != (frame.step == .request)) else { return nil }
         if frame.step == .request {
             return supply(frame, to: peer, isPrimary: isPrimary, records: records, &core, &turn)
         }

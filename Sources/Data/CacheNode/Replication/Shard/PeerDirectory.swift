@@ -15,6 +15,8 @@ struct PeerDirectory: Sendable {
         var unreachableSince: Instant?
         /// It has announced its shutdown. Its replicas still count, but it gets no new slices.
         var isStopping: Bool
+        /// It counts as stopping only because it is quarantined, so it will not be back soon.
+        var isQuarantined: Bool
         /// It was reachable, and has become unreachable without announcing a shutdown.
         var hasFailed: Bool
         /// When one of its replicas was last late.
@@ -100,8 +102,10 @@ struct PeerDirectory: Sendable {
         slot: NodeSlot?,
         isReachable: Bool,
         isStopping: Bool,
+        isQuarantined: Bool = false,
         now: Instant
     ) -> Bool {
+        members[peer]?.isQuarantined = isQuarantined
         let known = members[peer]
         let told = (nodeGeneration, slot, isReachable, isStopping)
         if let known, (known.nodeGeneration, known.slot, known.isReachable, known.isStopping) == told { return false }
@@ -118,6 +122,7 @@ struct PeerDirectory: Sendable {
             isReachable: isReachable,
             unreachableSince: isReachable ? nil : known?.unreachableSince ?? now,
             isStopping: isStopping,
+            isQuarantined: isQuarantined,
             hasFailed: !isReachable && !isStopping && known.map { $0.isReachable || $0.hasFailed } == true
         )
         refresh(peer)

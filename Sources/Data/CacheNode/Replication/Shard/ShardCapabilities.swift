@@ -31,4 +31,6 @@ struct ShardCapabilities {
     var hasShortPermits: Bool { version >= .fifth }
     /// A node fetches an item that its disk has lost from another node.
     var repairsLostItems: Bool { version >= .fourth && rules.repairsLostItems }
+    /// A replica that stops or is quarantined still supplies such items.
+    var repairsWithoutStream: Bool { version >= .fifth && repairsLostItems }
 }

@@ -109,6 +109,7 @@ extension ShardPlane {
             isReachable: isReachable,
             // Neither is given slices. But a quarantined node may not know of it yet, and still answer reads.
             isStopping: isStopping || isQuarantined,
+            isQuarantined: isQuarantined && !isStopping,
             now: now
         )
         core.followPeers()
