@@ -274,6 +274,66 @@ import Testing
         #expect(source == voters[3])
     }
 
+    @Test(arguments: 1...5 as ClosedRange<UInt64>)
+    func `a former voter that starts soon asks the voters in its unapplied entries`(seed: UInt64) throws {
+        let ids = (1...3).map { NodeID(high: 0, low: $0) }
+        var stored = ClusterLog.founding([ids[1]])
+        let change = LogEntry(term: 1, content: .voters(VoterLists([ids[2]])))
+        let (index, term) = (stored.snapshot.index, stored.snapshot.term)
+        stored.apply(LogWrite(segment: LogSegment(previousIndex: index, previousTerm: term, entries: [change])))
+        let (own, start) = (NodeGeneration(node: ids[0], generation: 1), Instant(nanoseconds: 0))
+        var log = try ClusterLog(nodeGeneration: own, stored: stored, now: start, randomSeed: seed)
+        var effects: [ClusterLogEffect] = []
+        for time in stride(from: 0, to: 400 as UInt64, by: 10) {
+            log.advance(to: start.advanced(byMilliseconds: time), effects: &effects)
+        }
+        let isAsked = effects.contains {
+            if case .send(let message, ids[2]) = $0, case .pull = message.content { true } else { false }
+        }
+        #expect(isAsked)
+    }
+
+    @Test func `entries that a voter sends after its last pong put off a fork by no more than a lease`() throws {
+        let (own, voter) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
+        var configuration = ClusterLogConfiguration()
+        configuration.branchMilliseconds = 3000
+        let (stored, start) = (ClusterLog.founding([voter], configuration), Instant(nanoseconds: 0))
+        var log = try ClusterLog(
+            nodeGeneration: own,
+            stored: stored,
+            configuration: configuration,
+            now: start,
+            randomSeed: 1
+        )
+        let entries = [LogEntry(term: 1, content: .leaderStart)]
+        log.take(LogSegment(previousIndex: stored.snapshot.index, entries: entries), from: voter, start)
+        var effects: [ClusterLogEffect] = []
+        for time in stride(from: 0, to: 3800 as UInt64, by: 10) {
+            log.advance(to: start.advanced(byMilliseconds: time), effects: &effects)
+            #expect(time >= 3000 || !effects.contains(.separate))
+        }
+        let silent = log.silentVoters
+        #expect(effects.contains(.separate) && silent == [voter])
+    }
+
+    @Test func `a leader ends a crashed generation before a silent one, which may still have its items`() throws {
+        let nodes = try Nodes(voters: 3, others: 1)
+        nodes.pass(2000)
+        let leader = try #require(nodes.indices.first { nodes[$0].raft.isLeader })
+        let (silent, crashed) = (nodes.nodeGenerations[(leader + 1) % 3], nodes.nodeGenerations[3])
+        nodes.propose(.startEmpty([SliceAssignment(0..<1, to: [crashed, silent])], knownIndex: .max), at: leader)
+        let slot = nodes[leader].table.slot(of: silent)
+        nodes.cuts = Set(nodes.indices.map { [(leader + 1) % 3, $0] })
+        // The leader decides nothing until both ends are due.
+        nodes[leader].leaderState?.awaitedIndex = .max
+        nodes.pass(1000)
+        nodes.beginNextGeneration(at: 3)
+        nodes[leader].leaderState?.awaitedIndex = 0
+        nodes.pass(200)
+        let row = nodes[leader].table[0]
+        #expect(row.inSync.isEmpty && row.primary == slot)
+    }
+
     @Test func `no generation begins that no quorum answers`() throws {
         let nodes = try Nodes(voters: 3, others: 1)
         nodes.pass(2000)
@@ -464,12 +524,19 @@ private final class Nodes {
 
     subscript(index: Int) -> ClusterLog {
         _read { yield boxes[index].log }
+        _modify { yield &boxes[index].log }
     }
 
     private func tellMembers() {
         for box in boxes {
             box.log.update(members: nodeGenerations.map { LogMember(nodeGeneration: $0) }, desired: desired, now: now)
         }
+    }
+
+    func beginNextGeneration(at index: Int) {
+        nodeGenerations[index].generation += 1
+        boxes[index].log.beginNextGeneration(generation: nodeGenerations[index].generation, now: now)
+        tellMembers()
     }
 
     func wantLease(at index: Int) { boxes[index].log.renewLeaseIfAffordable(now: now) }
@@ -506,10 +573,7 @@ private final class Nodes {
                 if cuts.contains([index, other]) { continue }
                 boxes[other].log.receive(message, from: nodeGenerations[index], now: now, effects: &next)
                 queue += next.map { (other, $0) }
-            case .ended:
-                nodeGenerations[index].generation += 1
-                boxes[index].log.beginNextGeneration(generation: nodeGenerations[index].generation, now: now)
-                tellMembers()
+            case .ended: beginNextGeneration(at: index)
             default: continue
             }
         }

@@ -34,6 +34,10 @@ struct Branching: Sendable {
     var lonely: [(nodeGeneration: NodeGeneration, heard: Instant)] = []
     /// Nodes whose last message came from another branch. Their replicas do not count towards this branch's weight.
     var strangers: Set<NodeID> = []
+    /// The voters whose silence has ended this log.
+    var silentVoters: [NodeID] = []
+    /// The voters whose silence has begun this log. Its first lease does not wait for them.
+    var unasked: [NodeID] = []
     var inquiry: Inquiry?
     var inquiryCount: UInt64 = 0
     /// Counts the rounds of questions to members that the table does not know.
@@ -95,10 +99,18 @@ extension ClusterLog {
     /// Whether a quorum answers.
     ///
     /// A sole voter by the applied entries is no quorum once its unapplied entries have changed the voters.
-    var isLed: Bool {
-        func isThere(_ voter: NodeID) -> Bool { voter == id ? isVoter && raft.mayVote : isInContact(with: voter) }
+    var isLed: Bool { hasQuorum { isInContact(with: $0) } }
+
+    private func hasQuorum(with isHeard: (NodeID) -> Bool) -> Bool {
+        func isThere(_ voter: NodeID) -> Bool { voter == id ? isVoter && raft.mayVote : isHeard(voter) }
         return appliedVoters.isQuorum(isThere) && (!isVoter || knownVoters.isQuorum(isThere))
     }
+
+    /// Passes on the `silentVoters` of the log that this one was forked from. They have had their time to answer.
+    package mutating func skipInquiry(of voters: [NodeID]) { branching.unasked = voters }
+
+    /// The voters whose silence has made this log ask for a fork; empty if it has not.
+    package var silentVoters: [NodeID] { branching.silentVoters }
 
     private var othersInTable: [NodeID] { table.activeGenerations.map(\.node).filter { $0 != id } }
 
@@ -108,7 +120,7 @@ extension ClusterLog {
         guard appliedIndex > 0, !branching.isOver else { return }
         let isDue = branching.nextCall <= now
         if isDue { branching.nextCall = now.advanced(byMilliseconds: configuration.leases.pingMilliseconds) }
-        if isLed {
+        if hasQuorum(with: { hasAnswered($0, now) }) {
             branching.majorityHeard = now
             if isDue { askStrangers(&effects) }
         }
@@ -146,6 +158,7 @@ extension ClusterLog {
             now.milliseconds(since: branching.betterHeard) >= 1000
         else { return }
         branching.isOver = true
+        branching.silentVoters = appliedVoters.all.filter { $0 != id && !isInContact(with: $0) }
         effects.append(.separate)
     }
 
@@ -178,7 +191,8 @@ extension ClusterLog {
         let hasRestarted = quorumUntil.nanoseconds == 0 && !isBegunHere && raft.newestVoters.contains(id)
         guard mayBranch || hasRestarted, configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
         // A node that already serves does not wait for each new member.
-        let nodes = returned + (leaseGiven.nanoseconds == 0 ? membersOutside : [])
+        let outside = leaseGiven.nanoseconds == 0 ? membersOutside : []
+        let nodes = returned + outside.filter { !branching.unasked.contains($0) }
         let open = branching.inquiry?.open ?? []
         if nodes.contains(where: { !open.contains($0) }) { ask(nodes + open.filter { !nodes.contains($0) }, now) }
     }

@@ -11,15 +11,18 @@ extension ClusterLog {
     /// Without the feed it could neither see changes to its slices nor drop an unresponsive replica.
     var isFed: Bool { !isVoter || raft.leader == nil }
 
+    private var isStarting: Bool { quorumUntil.nanoseconds == 0 }
+
     // MARK: Pulling
 
     /// Long-polls a voter for the entries after the last applied one. Repeating the pull shows the voter that this node
     /// is alive, and makes it resend lost replies.
     mutating func pull(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
-        // No voter pushes entries to a node without a log, so that node polls at the search interval.
+        // No voter pushes entries to a node without a log, so that node polls at the search interval. So does one that has
+        // started and found no voter yet: those in its stored log may be gone.
         let informed = isSurveying(now) && feed.incoming == nil ? survey.withQuorum(now: now) : []
-        let wait =
-            appliedIndex > 0 && informed.isEmpty ? configuration.pullMilliseconds : pace.searchMilliseconds
+        let isSearching = appliedIndex == 0 || !informed.isEmpty || (isStarting && contactedVoters.isEmpty)
+        let wait = isSearching ? pace.searchMilliseconds : configuration.pullMilliseconds
         feed.nextPull = now.advanced(byMilliseconds: wait)
         // The voters that this node remembers may all be gone. A member with a quorum is a voter or can name them.
         let named = informed.filter(feed.hearsay.contains)
@@ -68,7 +71,7 @@ extension ClusterLog {
 
     /// The nodes to ask while no voter has answered: possible voters, or else members, which can name the voters.
     private var strangers: [NodeID] {
-        let known = (appliedVoters.all + feed.hearsay).filter { $0 != id }
+        let known = VoterLists(appliedVoters.all + raft.newestVoters.all + feed.hearsay).current.filter { $0 != id }
         return known.isEmpty ? members.filter { !$0.isDown }.map(\.nodeGeneration.node).filter { $0 != id } : known
     }
 
@@ -77,9 +80,11 @@ extension ClusterLog {
         guard segment.previousIndex <= appliedIndex else { return }
         // Follow the voter with the longer log from now on.
         if segment.lastIndex > appliedIndex { feed.source = voter }
+        let pinged = appliedVoters
         for (offset, entry) in segment.entries.enumerated() {
             apply(entry, at: segment.previousIndex + UInt64(offset) + 1, now)
         }
+        if isStarting, appliedVoters != pinged { renewLease() }
         feed.incoming = nil
         guard voter == feed.source else { return }
         // Long segments are those of a node that catches up.

@@ -91,9 +91,11 @@ extension ClusterLog {
                 entries.append(.over(nodeGeneration))
             }
         }
-        for nodeGeneration in table.activeGenerations where entries.count < Self.endsMax {
-            let latest = member(nodeGeneration.node)?.nodeGeneration
-            if let latest, latest.generation > nodeGeneration.generation {
+        // A slice waits for the copy that was removed last. A silent node may still have its items, so it ends last.
+        let active = table.activeGenerations
+        let ordered = active.filter { isSuperseded($0) } + active.filter { !isSuperseded($0) }
+        for nodeGeneration in ordered where entries.count < Self.endsMax {
+            if isSuperseded(nodeGeneration) {
                 // A node announces a new generation only after the previous one has stopped serving.
                 entries.append(.end(nodeGeneration, isOver: true, reassignments: reassignments(of: nodeGeneration)))
             } else if leaderState.isSilent(
@@ -115,6 +117,10 @@ extension ClusterLog {
         for entry in entries {
             if let index = record([entry], now, &effects) { self.leaderState?.awaitedIndex = index }
         }
+    }
+
+    private func isSuperseded(_ nodeGeneration: NodeGeneration) -> Bool {
+        member(nodeGeneration.node).map { $0.nodeGeneration.generation > nodeGeneration.generation } ?? false
     }
 
     /// The longest silence after which a node is fenced, given the cluster's setting.

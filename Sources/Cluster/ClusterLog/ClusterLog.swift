@@ -823,6 +823,12 @@ package struct ClusterLog: ~Copyable, Sendable {
         return now.milliseconds(since: contact.heard) >= configuration.leases.overdueMilliseconds
     }
 
+    /// Whether a voter has answered within the duration of a lease.
+    func hasAnswered(_ voter: NodeID, _ now: Instant) -> Bool {
+        let limit = configuration.leases.leaseMilliseconds
+        return contacts.contains { $0.voter == voter && now.milliseconds(since: $0.heard) < limit }
+    }
+
     func isInContact(with voter: NodeID) -> Bool { contacts.contains { $0.voter == voter } }
 
     var contactedVoters: [NodeID] { contacts.map(\.voter) }
@@ -850,7 +856,8 @@ package struct ClusterLog: ~Copyable, Sendable {
                 .init(nodeGeneration: nodeGeneration, milliseconds: UInt32(clamping: silence), isEnding: true)
             )
         }
-        for nodeGeneration in table.activeGenerations where !ending.contains(nodeGeneration) {
+        // No node can connect to a voter that has yet to join the gossip.
+        for nodeGeneration in table.activeGenerations where !members.isEmpty && !ending.contains(nodeGeneration) {
             silenceWatch.meet(nodeGeneration)
             let silence = silenceWatch.silenceMilliseconds(of: nodeGeneration)
             guard silence >= configuration.leases.overdueMilliseconds else { continue }

@@ -121,7 +121,9 @@ struct LocalLog: ~Copyable {
     /// Starts the new log. Proposals for the old one are dropped.
     mutating func finishReplacement(nodeGeneration: NodeGeneration, now: Instant, randomSeed: UInt64) {
         guard let new = replacement.take() else { preconditionFailure("log \(number) is not being replaced") }
+        let silentVoters = log.silentVoters
         log = Self.log(nodeGeneration, new.stored, new.arrival, configuration, now, randomSeed)
+        log.skipInquiry(of: silentVoters)
         proposals = ProposalBook(configuration)
         deferred = DeferredProposals()
     }
