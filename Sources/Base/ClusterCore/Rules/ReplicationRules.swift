@@ -267,6 +267,8 @@ package struct ReplicationRules: RuleSet {
     package var doubtsAfterLostMisses = true
     /// A miss stays open until the client has the reply to its refill.
     package var keepsMissesUntilAnswered = true
+    /// An abandoned `set` or `add` may be a refill whose repetition has closed the miss.
+    package var doubtsAbandonedRefills = true
     /// A read waits while another client refills its key.
     package var readsAwaitRefills = true
     /// The wait ends when another request arrives on its connection.

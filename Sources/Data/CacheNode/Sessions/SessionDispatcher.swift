@@ -254,12 +254,22 @@ struct SessionDispatcher: ~Copyable {
         }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
+        let isAbandoned =
+            !entry.pointee.isPlainRead
+            && responder.abandonment.mayBeOverdue(
+                isQuiet: entry.pointee.details.format.quiet,
+                storage,
+                now: turn.now.instant
+            )
+            && AbandonedWrite.concerns(entry.pointee.frame.verb)
+            && responder.abandonment.hasClientLeft(session, now: turn.now.instant)
         if responder.refills.isOn {
             responder.refills.prepare(
                 entry,
                 storage,
                 isLastInput: entry.pointee.details.end == inputBytes,
                 isSuspect: responder.abandonment.isSuspect(storage, now: turn.now.instant),
+                mayBeRepeated: isAbandoned && !entry.pointee.details.format.quiet,
                 now: turn.now.instant
             )
         }
@@ -267,15 +277,9 @@ struct SessionDispatcher: ~Copyable {
             storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
         }
-        if !entry.pointee.isPlainRead {
-            let isQuiet = entry.pointee.details.format.quiet
-            if responder.abandonment.mayBeOverdue(isQuiet: isQuiet, storage, now: turn.now.instant),
-                AbandonedWrite.concerns(entry.pointee.frame.verb),
-                responder.abandonment.hasClientLeft(session, now: turn.now.instant)
-            {
-                router.submit(delayed: entry, of: .passUnretained(session), &responder, &turn)
-                return true
-            }
+        if isAbandoned {
+            router.submit(delayed: entry, of: .passUnretained(session), &responder, &turn)
+            return true
         }
         if router.readsLocally, entry.pointee.mayReadCopy,
             router.readLocally(

@@ -14,6 +14,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case otherConnection, swappedConnections, lentConnection
     /// The refill times out, and its client repeats it on a new connection.
     case retry
+    /// The same, but the first attempt waits behind other requests, and is read after the second.
+    case overtaken
     /// The primary crashes between the delete and the refill, or is paused during the miss.
     case newPrimary, missAtReplica
     /// The clients' node or gateway has a hot restart between the delete and the refill.
@@ -107,6 +109,7 @@ struct AsideRaceScript {
             }
         case .lentConnection: refillLate(isDedicated: false) { update(on: first) }
         case .retry: retry()
+        case .overtaken: overtake()
         case .newPrimary:
             refillLate {
                 update(on: other)
@@ -286,6 +289,26 @@ struct AsideRaceScript {
         world.run(milliseconds: 20)
         store(value, on: second)
         read(on: other)
+        world.settle(within: 60_000)
+    }
+
+    private func overtake() {
+        read(on: first)
+        let value = query(isDedicated: false)
+        update(on: other)
+        // An abandoned write is dropped anyway if it may have been sent before the delete.
+        world.run(milliseconds: 200)
+        world.pause(1)
+        // A connection's writes of one slice go to the primary one at a time. A reply would reset the connection.
+        for _ in 0..<8 { first.sendQuietly("touch \(name) 0 noreply\r\n", key: name) }
+        first.send(request("add", value), expecting: .line) { _ in }
+        world.run(milliseconds: Load.timeoutMillisecondsRange.lowerBound)
+        first.close()
+        world.resume(1)
+        store(value, by: "add", on: second)
+        world.run(milliseconds: 100)
+        read(on: other)
+        readAfterExpiry()
         world.settle(within: 60_000)
     }
 

@@ -122,12 +122,14 @@ struct RefillMatcher: ~Copyable {
     /// - Parameters:
     ///   - isLastInput: nothing follows it in the client's input, except a binary no-op.
     ///   - isSuspect: see `AbandonmentWatch`.
+    ///   - mayBeRepeated: it is a write whose client has given up waiting for the reply.
     @inline(__always)
     mutating func prepare(
         _ entry: UnsafeMutablePointer<BatchKey>,
         _ storage: Storage,
         isLastInput: Bool,
         isSuspect: Bool,
+        mayBeRepeated: Bool,
         now: Instant
     ) {
         preparedAt = now
@@ -144,13 +146,18 @@ struct RefillMatcher: ~Copyable {
                 entry.pointee.frame.cacheAside = .mayWait
             }
         } else if entry.pointee.frame.mayBeRefill || (verb == .delete && !rules.deletesLeaveMissesOpen) {
-            prepareWrite(entry, storage, isSuspect: isSuspect)
+            prepareWrite(entry, storage, isSuspect: isSuspect, mayBeRepeated: mayBeRepeated)
         }
     }
 
     /// A delete closes no miss, because a pool may have lent the reader's connection to the updater.
     @inline(never)
-    private mutating func prepareWrite(_ entry: UnsafeMutablePointer<BatchKey>, _ storage: Storage, isSuspect: Bool) {
+    private mutating func prepareWrite(
+        _ entry: UnsafeMutablePointer<BatchKey>,
+        _ storage: Storage,
+        isSuspect: Bool,
+        mayBeRepeated: Bool
+    ) {
         guard covers(entry.pointee.frame.key, storage) else { return }
         let (hash, isStore) = (entry.pointee.hash, entry.pointee.frame.mayBeRefill)
         let (group, connection) = identify(hash, storage)
@@ -161,6 +168,7 @@ struct RefillMatcher: ~Copyable {
         let (sentAt, doubts) = (hasStalled ? sentAfter.nanoseconds / 1_000_000 : .max, rules.doubtsAfterLostMisses)
         let (tenant, isSet) = (storage.pointee.state.tenant, entry.pointee.frame.verb == .set)
         let (mayBeUpdate, checksTaken) = (isSet && marksAddressMatches, isStore && rules.checksTakenMisses)
+        let mayBeOvertaken = mayBeRepeated && rules.doubtsAbandonedRefills
         var isTaken = false
         let (role, match): (CacheAsideRole, MissTable.Match?) = misses.withTable(
             of: group,
@@ -173,7 +181,8 @@ struct RefillMatcher: ~Copyable {
                 if closesNow { table.close(group, connection: connection, bound: 0) }
                 return (.refill, nil)
             }
-            let isInDoubt = table.isInDoubt(group, tenant: tenant)
+            // The repetition may have come first, and closed the miss.
+            let isInDoubt = table.isInDoubt(group, tenant: tenant) || mayBeOvertaken
             // Another connection's miss proves nothing if this one's own may be gone, and was older.
             if match?.isOwn != true, doubts {
                 if table.expiredAt > sentAt { return (.refill, nil) }
