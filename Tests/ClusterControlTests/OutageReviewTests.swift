@@ -7,7 +7,7 @@ import Testing
 @testable import ClusterControl
 
 /// - Parameter members: a letter for each: k has kept its memory, e has returned empty, a is absent, r was reinstalled, n is
-///   new, and w is a witness that has restarted.
+///   new, u is unknown to gossip, and w is a witness that has restarted.
 private func loss(_ members: String) -> MemoryLoss? {
     var (memory, records, answers) = (ClusterMemory(), [MemberRecord](), [NodeID: OutageAnswer]())
     memory.members = []
@@ -18,6 +18,7 @@ private func loss(_ members: String) -> MemoryLoss? {
             memory.members?.append(RememberedMember(id: record.id, name: record.name, endpoint: record.cluster))
         }
         if letter == "r" { record.id = MemberRecord.sample(UInt32(index + 100)).id }
+        if letter == "u" { continue }
         records.append(record)
         var answer = OutageAnswer(askedAt: Instant(nanoseconds: 0))
         answer.hasLostMemory = letter != "k"
@@ -110,6 +111,27 @@ private func loss(_ members: String) -> MemoryLoss? {
         voter.view.history.record(flush, at: 9)
         voter.hear { ($0.isWaiting, $0.unservedMilliseconds, $0.flushNumber) = (false, 0, 1) }
         #expect(!voter.isWithheld)
+    }
+
+    @Test(arguments: ["ku", "eu"])
+    func `a member of which gossip has not heard yet has its time too`(members: String) {
+        var voter = Voter(members)
+        voter.hear()
+        #expect(voter.advance(to: 10_999) == .ask(all: true) && voter.isWithheld)
+        voter.advance(to: 11_000)
+        #expect(!voter.isWithheld)
+    }
+
+    @Test func `no flush is proposed while a member answers from another branch`() {
+        var voter = Voter("kea")
+        voter.hear()
+        voter.advance(to: 10_900)
+        voter.hear { $0.branch = 7 }
+        #expect(voter.advance(to: 11_899) == .ask(all: true) && voter.isWithheld)
+        guard case .propose = voter.advance(to: 11_900) else {
+            Issue.record("the flush has not followed")
+            return
+        }
     }
 
     @Test func `an answer from before the outage ends no wait`() {

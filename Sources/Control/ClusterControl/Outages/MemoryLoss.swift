@@ -10,6 +10,8 @@ struct MemoryLoss: Equatable {
     private(set) var absent: UInt64 = 0
     /// Whether every member has answered, witnesses included.
     private(set) var isComplete = true
+    /// Whether gossip has no record of some member yet, as just after a start. Its weight is in none of the sums.
+    private(set) var hasUnknownMembers = false
 
     /// Nil for a node that has never been a member.
     ///
@@ -32,6 +34,8 @@ struct MemoryLoss: Equatable {
             } else if let record {
                 absent += UInt64(record.weight)
                 isComplete = false
+            } else if !records.contains(where: { $0.id == member.id }) {
+                hasUnknownMembers = true
             }
         }
     }

@@ -63,6 +63,8 @@ struct OutageReview: Sendable {
     private var phase = Phase.idle
     /// The last answer of each node in this phase.
     private var answers: [NodeID: OutageAnswer] = [:]
+    /// When a member last answered from another branch of the log.
+    private var splitHeardAt: Instant?
     private var nextQuery = Instant(nanoseconds: 0)
     private var nextProposal = Instant(nanoseconds: 0)
     private var quorumUntil = Instant(nanoseconds: 0)
@@ -134,7 +136,11 @@ struct OutageReview: Sendable {
     }
 
     mutating func receive(_ answer: OutageAnswer, from node: NodeID, _ view: View) {
-        guard answer.branch == view.branch, answer.askedAt <= view.now.instant else { return }
+        guard answer.askedAt <= view.now.instant else { return }
+        guard answer.branch == view.branch else {
+            if answer.branch != 0 { splitHeardAt = view.now.instant }
+            return
+        }
         switch phase {
         case .idle, .flushing: break
         case .counting: answers[node] = answer
@@ -185,6 +191,8 @@ struct OutageReview: Sendable {
 
     private mutating func decide(_ loss: MemoryLoss?, isOverdue: Bool, _ view: View) -> Action? {
         let now = view.now
+        // A sole voter has a quorum before it has heard of anybody.
+        if loss?.hasUnknownMembers == true, mayFlush, !isOverdue { return query(view) }
         guard let loss, loss.kept + loss.absent > 0 else {
             // There are no items.
             gap.noteService(now.instant)
@@ -196,7 +204,9 @@ struct OutageReview: Sendable {
             return query(view)
         }
         let flushes = mayFlush && (isForced || loss.isMajor(rules))
-        guard view.isLeader || !flushes else { return query(view) }
+        // Two branches that have met are about to merge, and a flush would end with its branch.
+        let isMerging = splitHeardAt.map { now.instant.milliseconds(since: $0) < Self.patienceMilliseconds } ?? false
+        guard (view.isLeader && !isMerging) || !flushes else { return query(view) }
         let sessions = rules.outageFlushSparesSessions ? view.settings.sessions : .empty
         // The old items' versions come from the clocks of the members that have them.
         let times = answers.values.filter { !$0.hasLostMemory }.map(\.unixMilliseconds)
