@@ -248,4 +248,17 @@ import Testing
         #expect(clock.now.unixMilliseconds == UInt64(Self.epoch + 4000))
         #expect(wasAhead == (delay == 1000) && clock.isAhead == wasAhead)
     }
+
+    @Test func `a wall clock that was mended to within seconds does not side with the next wrong one`() {
+        var voters = Voters([0, 0, 0])
+        voters.run(rounds: 3)
+        voters.restart(0, error: -Self.year)
+        voters.run(rounds: 3)
+        voters.errors[0] = -3000
+        voters.run(rounds: 3)
+        voters.restart(1, error: -3_600_000)
+        voters.run(rounds: 40)
+        #expect(voters.steps == 0)
+        #expect(voters.offsets == [-3000, -3000, -3000])
+    }
 }

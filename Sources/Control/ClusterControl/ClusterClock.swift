@@ -59,7 +59,7 @@ package struct ClusterClock: Sendable {
     package static let toleranceMilliseconds: Int64 = 25
     /// A node that finds itself further behind the voters has been paused.
     private static let lagMilliseconds: Int64 = 250
-    /// A wall clock that is this close to the cluster time is taken to be correct.
+    /// An own time that is this close to the cluster time is taken to be correct.
     private static let agreementMilliseconds: Int64 = 1000
     private static let sampleMilliseconds: UInt64 = 1000
     /// How long every stamp must show that this node is ahead.
@@ -128,10 +128,10 @@ package struct ClusterClock: Sendable {
             holdAtCheckpoint()
             return .publish
         }
-        // The own time is wrong after a wrong start or a pause. A wall clock that the cluster confirms replaces it.
-        if abs(origin - setting.origin) <= Self.agreementMilliseconds,
-            abs(ownOrigin - setting.origin) > Self.agreementMilliseconds
-        {
+        // The own time is wrong after a wrong start or a pause. A wall clock that is closer to the cluster time replaces it,
+        // unless that one too would cause a step back.
+        let (wallError, ownError) = (abs(origin - setting.origin), abs(ownOrigin - setting.origin))
+        if wallError <= Self.holdMillisecondsMax, ownError > max(wallError, Self.agreementMilliseconds) {
             ownOrigin = origin
         }
         guard abs(origin - previous) > Self.tickMilliseconds else { return .none }
