@@ -466,5 +466,7 @@ extension World {
         if runningMembers.count >= 3 { monitor.hasHadThree = true }
         monitor.replicas = (members.map(\.replicas) + runningMembers.map { $0.control.replicas }).min() ?? 0
         endRecovery()
+        // A script may crash a node again before the next regular look.
+        watch.look()
     }
 }

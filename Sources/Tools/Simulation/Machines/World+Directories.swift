@@ -48,12 +48,12 @@ extension World {
 
     /// Starts a clone of each of these machines, seeded only with each other. They must stay out of the cluster.
     ///
-    /// The clone of a node that is down or stopping is not started: it would be that node at a new address.
+    /// The clone of a node that is down, stopping or has left is not started: it would be that node at a new address.
     package func cloneApart(_ originals: [Int]) {
         let clones = originals.map { addClone(of: $0) }
         for index in clones { nodes[index].role = .outsider(seeds: clones) }
         for (original, index) in zip(originals, clones)
-        where nodes[original].process != nil && !monitor.stopped.contains(original) { start(index) }
+        where nodes[original].process?.drainFinished == false && !monitor.stopped.contains(original) { start(index) }
     }
 
     /// Ends the machines of `cloneApart` and `addCluster` for good.

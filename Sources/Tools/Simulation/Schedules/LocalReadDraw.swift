@@ -37,8 +37,8 @@ enum LocalReadDraw {
         }
     }
 
-    /// Half of the faults directly follow a planned change or a flush. None comes while requests are timed, or just before
-    /// writes that only prepare a check and need a calm cluster.
+    /// Half of the faults directly follow a planned change or a flush. None comes while requests are timed, or between
+    /// a `settle` and writes that only prepare a check and need a calm cluster.
     private static func insert(
         _ fault: Scenario.Step,
         into steps: inout [Scenario.Step],
@@ -51,7 +51,10 @@ enum LocalReadDraw {
             case .endTimes: isTimed = false
             case _ where isTimed: break
             case .run: places.append(index + 1)
-            case .burst, .storeBatch, .fill: places.removeAll { $0 == index }
+            case .burst, .storeBatch, .fill:
+                let settled = steps[..<index].lastIndex { if case .settle = $0 { true } else { false } } ?? 0
+                places.removeAll { $0 > settled }
+                meetings.removeAll { $0 > settled }
             case .flushAll, .flushPrefix: meetings.append(index + 1)
             default: if step.effect == .plannedChange { meetings.append(index + 1) }
             }
