@@ -68,7 +68,9 @@ extension ReplicationControl {
             "askAllMembers",
             NodeRules(cluster: .without(\.asksAllMembers)),
             breaks: .service,
-            like: "restarts after the founder was drained"
+            // All other voters that the log of n1 names are gone when it returns.
+            in:
+                "nodes=3 replicas=1 clients=0; crash n1; addNode; addNode; addNode; setSeeds n4 n5 n6; run 8000; drain n2; awaitEnd n2 30000; drain n3; awaitEnd n3 30000; start n1; awaitService 5000"
         ),
         ReplicationControl(
             "automaticRecovery",

@@ -213,7 +213,7 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             // The race is rare. At an old cluster version, changes of the newest formats do not move it.
             in:
-                "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=155; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=216; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",
