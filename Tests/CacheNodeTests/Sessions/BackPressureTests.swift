@@ -172,6 +172,32 @@ import Testing
         #expect(statistics.clientBytes == 0 && worker.plane.requestCount == 0)
     }
 
+    @Test func `a refused read lets others use the window, returns before them and keeps its deadline`() throws {
+        let (reader, writers) = (TestClient(worker), (0..<3).map { _ in TestClient(worker) })
+        func next(after milliseconds: UInt64 = 0) throws -> TestWorker.Forwarded {
+            worker.pass(milliseconds)
+            let sent = try worker.takeForwarded()
+            try #require(sent.count == 1)
+            return sent[0]
+        }
+        reader.send("get far\r\n")
+        worker.respond(try next(), .deferred, number: 16_384)
+        let read = try next()
+        for writer in writers { writer.send("set far2 0 0 16384\r\n\(value.prefix(16_384))\r\n") }
+        worker.respond(read, .busy)
+        let first = try next()
+        worker.pass(3000)
+        #expect(try first.verb == .set && worker.takeForwarded().isEmpty)
+        worker.respond(first, .stored)
+        let repeated = try next()
+        #expect(repeated.verb == .get)
+        worker.respond(repeated, .busy)
+        #expect(try next().verb == .set)
+        worker.pass(10)
+        worker.pass(2100)
+        #expect(reader.take() == "END\r\n")
+    }
+
     @Test func `without memory a large value waits and a small one does not`() throws {
         let stuck = exhaustBudget()
         let (large, small) = (TestClient(worker), TestClient(worker))

@@ -333,6 +333,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .awaitPrimaryRoom(let peer):
             let queued = UInt64(requests.waits.count(of: .primaryRoom(peer)) / Self.repeatsPerMillisecond)
             let pause = min(configuration.retryMilliseconds + queued, Self.repeatMillisecondsMax)
+            requests.yieldWindow(request)
             requests.wait(id, request, for: .primaryRoom(peer), until: now.advanced(byMilliseconds: pause))
             counters.parked += 1
         case .awaitClientRoom(let bytes): requests.deferValue(id, request, valueBytes: bytes, &delegate, now)
@@ -373,10 +374,11 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             }
             let resendAt = request.pointee.resendAt
             if now < resendAt { return requests.wait(id, request, for: wait.reason, until: resendAt) }
+            if case .primaryRoom = wait.reason, !requests.reenterWindow(of: peer, id, request) { return }
         case .record: peer = routes.own
         case .holders: break
         case .refill: request.pointee.endRefillWait(isTimeout: wait.until <= now, now)
-        case .window, .fetch, .clientRoom, .replicaStep:
+        case .window, .windowAgain, .fetch, .clientRoom, .replicaStep:
             peer = destination(slice, mayReadCopy: request.pointee.mayReadCopy, now)
         }
         attempt(id, request, at: peer, isDiskLate: isDiskLate, &delegate, &turn)

@@ -219,6 +219,27 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         statistics.windowWaits += 1
     }
 
+    /// A read that its node has refused has no value in flight. It may be refused until its deadline, as when its item is
+    /// being repaired, so it must not hold up the node's other slices.
+    mutating func yieldWindow(_ request: Pending) {
+        guard request.pointee.isRead else { return }
+        leaveWindow(request, answeredAt: nil)
+        request.pointee.leaveWindow()
+    }
+
+    /// Takes back the place that `yieldWindow` gave up. Returns false if the request waits for it.
+    mutating func reenterWindow(of peer: PeerNumber, _ id: UInt64, _ request: Pending) -> Bool {
+        guard request.pointee.window == nil, request.pointee.transferBytes > configuration.buffers.smallBytes else {
+            return true
+        }
+        guard hasRoom(inWindowOf: peer) else {
+            wait(id, request, for: .windowAgain(peer))
+            return false
+        }
+        occupyWindow(of: peer, request)
+        return true
+    }
+
     private mutating func occupyWindow(of peer: PeerNumber, _ request: Pending) {
         request.pointee.occupyWindow(of: peer)
         windows[peer, default: Window()].bytes += request.pointee.transferBytes
@@ -232,12 +253,13 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         request.pointee.restart(until: max(request.pointee.deadline, deadline))
     }
 
-    /// - Parameter answeredAt: nil if the request has timed out.
+    /// - Parameter answeredAt: nil if the request has timed out or was refused.
     private mutating func leaveWindow(_ request: Pending, answeredAt: Instant?) {
         guard let peer = request.pointee.window else { return }
         windows[peer]?.bytes -= request.pointee.transferBytes
         if let answeredAt { windows[peer]?.answeredAt = answeredAt }
-        while hasRoom(inWindowOf: peer), let row = waits.first(of: .window(peer)),
+        while hasRoom(inWindowOf: peer),
+            let row = waits.first(of: .windowAgain(peer)) ?? waits.first(of: .window(peer)),
             case .request(let id) = waits[row].waiter, let next = table[id]
         {
             extendDeadline(of: next)

@@ -309,6 +309,8 @@ struct PendingRequest<Tag> {
 
     mutating func occupyWindow(of primary: PeerNumber) { window = primary }
 
+    mutating func leaveWindow() { window = nil }
+
     /// Prepares a read to wait until its caller has room for a value of this length.
     mutating func deferValue(of valueBytes: Int) {
         (failoverSerial, window, deadline) = (0, nil, .distantFuture)

@@ -8,6 +8,8 @@ enum WaitReason: Hashable {
     case primaryRoom(PeerNumber)
     /// Too many bytes of large values are in flight to or from that node.
     case window(PeerNumber)
+    /// The same for a read that the node has refused before. It goes first, and keeps its deadline.
+    case windowAgain(PeerNumber)
     /// Its client has no room for the value. It does not time out.
     case clientRoom
     /// Its item is on disk. Keys with one hash share a wake, after which each waits anew.
