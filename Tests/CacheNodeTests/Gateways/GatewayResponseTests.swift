@@ -83,10 +83,14 @@ import Testing
         #expect(targets(node, for: new) == [.link(9)])
     }
 
-    @Test func `a gateway that does not read gets no more responses`() throws {
+    @Test func `a gateway gets responses behind all that it has asked for, and no more if it does not read`() throws {
         let (node, own) = (TestWorker(), try link(8))
+        let configuration = node.plane.configuration
         node.plane.open(own)
-        node.turn.backlog.add(2 * node.plane.configuration.buffers.responseBacklogBytes, for: own.peer)
+        let roomBytes = GatewayLink.roomBytes(unsentBytes: 0, totalBytes: 0, configuration.buffers)
+        node.turn.backlog.add(roomBytes + configuration.itemBytesMax, for: own.peer)
+        #expect(targets(node, for: own) == [.link(8)])
+        node.turn.backlog.add(configuration.buffers.responseBacklogBytes, for: own.peer)
         #expect(targets(node, for: own) == [] && node.plane.counters.omittedReplicaResponses == 1)
     }
 

@@ -31,12 +31,16 @@ struct PeerRequestServer {
     private let worker: UInt16
     private let shards: LocalShards?
     private let backlogBytesMax: Int
+    /// A gateway's own requests stop at twice `backlogBytesMax`, which their last value may exceed. This leaves room beyond
+    /// that for a replica's responses.
+    private let gatewayBacklogBytesMax: Int
     private let buffers: BufferLimits
     private let allowsFlush: Bool
     private let allowsListings: Bool
 
     init(worker: UInt16, shards: LocalShards?, configuration: DataPlaneConfiguration) {
         backlogBytesMax = configuration.rules.boundsLinkBacklog ? configuration.buffers.responseBacklogBytes : .max
+        gatewayBacklogBytesMax = 3 * configuration.buffers.responseBacklogBytes + configuration.itemBytesMax
         (allowsFlush, allowsListings) = (configuration.allowsFlush, configuration.listings != .none)
         buffers = configuration.buffers
         self.worker = worker
@@ -350,8 +354,7 @@ struct PeerRequestServer {
         _ turn: inout Turn
     ) {
         // The gateway's writes come through other nodes, so not reading from it would not bound the link's backlog.
-        guard let link, turn.backlog.bytes(for: GatewayLink.peer(ofLink: link)) < 2 * buffers.responseBacklogBytes
-        else {
+        guard let link, turn.backlog.bytes(for: GatewayLink.peer(ofLink: link)) < gatewayBacklogBytesMax else {
             counters.omittedReplicaResponses &+= 1
             return
         }
