@@ -31,7 +31,7 @@ extension ControlPlane {
                 record,
                 isVoter: voters.contains(record.id) && !peer.report.hasDiskFailed
             )
-            member.isLiving = answers(index, record, hasLease: condition.hasLease)
+            member.isLiving = answers(index, record, hasLease: condition.hasLease, now.instant)
             member.isStopping = index == PeerTable.ownIndex ? lifecycle.isStopping : peer.isStopping
             member.hasDiskFailed = peer.report.hasDiskFailed
             member.drain = drains.running(of: record.name)?.progress
@@ -119,9 +119,13 @@ extension ControlPlane {
 
     /// Whether a member is available to this node's clients. Gossip takes seconds to mark one down while clients
     /// already wait; the connection state and the cluster log show it sooner.
-    private func answers(_ index: Int, _ record: MemberRecord, hasLease: Bool) -> Bool {
+    private func answers(_ index: Int, _ record: MemberRecord, hasLease: Bool, _ now: Instant) -> Bool {
         if index == PeerTable.ownIndex { return true }
         guard hasLease ? record.isLiving : record.liveness == .alive else { return false }
+        // If other members have faults too, they may neither confirm the suspicion nor fence the member.
+        if now.milliseconds(since: peers[index].suspectSince ?? now) >= membership.suspicionMilliseconds {
+            return false
+        }
         return record.lifecycle == .joining
             || (peers[index].isControlConnected && !log.table.hasEnded(peers[index].nodeGeneration))
     }

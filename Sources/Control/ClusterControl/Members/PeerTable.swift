@@ -24,6 +24,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         var dataLanes: UInt64 = 0
         var isReplicationConnected = false
         var report = NodeReport()
+        var suspectSince: Instant?
         var downSince: Instant?
         /// When a late replica on this peer was last reported.
         var lateAt: Instant?
@@ -176,6 +177,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         if peers[index].record == nil { latest[record.id] = index }
         revision += 1
         peers[index].record = record
+        peers[index].suspectSince = record.liveness == .suspect ? peers[index].suspectSince ?? now : nil
         peers[index].downSince = record.liveness == .down ? peers[index].downSince ?? now : nil
     }
 
