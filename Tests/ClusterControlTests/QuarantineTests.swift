@@ -72,6 +72,16 @@ import Testing
         #expect(board.isEmpty)
     }
 
+    @Test func `a member stays sick while new voters begin their probes`() {
+        var (board, report, recent) = (HealthBoard(), SicknessReport(), RecentVoters())
+        report.findings = [.init(node: nodes[0], evidence: evidence)]
+        for sender in nodes[1...2] { board.note(report, from: sender, now: time(0)) }
+        recent.note(Array(nodes[1...3]), now: time(0))
+        recent.note(nodes, now: time(100))
+        #expect(recent.evidence(against: nodes[0], on: board, voters: nodes, now: time(9999)) == evidence)
+        #expect(recent.evidence(against: nodes[0], on: board, voters: nodes, now: time(10_000)) == nil)
+    }
+
     @Test(arguments: 0...2) func `a suspect that two others name makes room for the next`(othersCount: Int) {
         var (board, report) = (HealthBoard(), SicknessReport())
         report.suspect = nodes[3]

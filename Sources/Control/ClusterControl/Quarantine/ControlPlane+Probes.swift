@@ -25,6 +25,7 @@ extension ControlPlane {
         let now = call.now.instant
         guard peers.health.nextDeadline <= now || replication.summary.disk != DiskEvidence() else { return }
         if peers.health.beginReview(now: now) {
+            peers.health.recentVoters.note(localLog.log.appliedVoters.current, now: now)
             peers.chooseProbeTargets(mayProbe: supportsQuarantine && log.isVoter, now: now)
             reportHealth(&call)
             if !localLog.isBeingReplaced { judgeQuarantine(&call) }

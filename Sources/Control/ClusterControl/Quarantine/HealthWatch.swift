@@ -22,6 +22,7 @@ struct HealthWatch: Sendable {
 
     var prober = Prober()
     var board = HealthBoard()
+    var recentVoters = RecentVoters()
     var judge = QuarantineJudge()
     private(set) var heldDrops: [HeldDrop] = []
     /// When the last full-size echo came.

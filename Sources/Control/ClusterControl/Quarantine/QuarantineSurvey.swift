@@ -35,9 +35,7 @@ struct QuarantineSurvey {
                 member.isOutOfRing = found.isOutOfRing(delay: delay, now: now)
                 member.lacksRoom = found.quarantine.state == .lacksRoom
                 sick.append(member)
-            } else if record.isLiving,
-                let evidence = peers.health.board.evidence(against: record.id, voters: voters.current)
-            {
+            } else if record.isLiving, let evidence = evidence(against: record.id) {
                 sick.append(SickMember(id: record.id, name: record.name, evidence: evidence, isQuarantined: false))
             }
         }
@@ -45,6 +43,10 @@ struct QuarantineSurvey {
         let copies = ids.count > 1 ? healthyCopies(without: ids) : nil
         for index in sick.indices { sick[index].obstacle = obstacle(for: sick[index], among: ids, copies) }
         return sick
+    }
+
+    private func evidence(against node: NodeID) -> SickEvidence? {
+        peers.health.recentVoters.evidence(against: node, on: peers.health.board, voters: voters.current, now: now)
     }
 
     // MARK: - Obstacles
