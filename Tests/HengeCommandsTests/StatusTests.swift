@@ -49,6 +49,20 @@ import Testing
         #expect(lines[21] == "and 22 more: 22 up; 'henge status -o wide' lists all")
     }
 
+    @Test func `a warning does not repeat the cause and the action`() {
+        var status = cluster("n1", [member("n1"), member("n2")])
+        status.health = HealthReport(
+            level: .atRisk,
+            sentence: "one more failure would lose items",
+            reason: "n2 is sick",
+            advice: "check n2",
+            losses: 0,
+            reserve: nil
+        )
+        status.warnings = ["n2 is sick; check n2", "n3 is sick; check n3"]
+        #expect(!status.text().contains("warning: n2") && status.text().contains("warning: n3 is sick"))
+    }
+
     @Test func `neither joins nor warnings hide a fault among 100 nodes`() {
         var status = cluster("n1", (1...100).map { member("n\($0)", .joining, $0 == 100 ? .down : .alive) })
         status.warnings = (1...100).map { "n\($0) has a slow disk" }

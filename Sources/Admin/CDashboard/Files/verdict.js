@@ -31,7 +31,8 @@ function verdict({level, sentence, reason, reserve, advice}, warnings = []) {
       reason && html('p', {'data-id': 'reason'}, withCommands(reason)),
       reserve && note('Failure tolerance: ', withCommands(reserve)),
       advice && html('p', {'data-id': 'advice'}, html('strong', 'Action: '), withCommands(advice)),
-      warnings.map(warning => note('Warning: ', withCommands(warning)))));
+      warnings.filter(warning => warning !== `${reason}; ${advice}`)
+        .map(warning => note('Warning: ', withCommands(warning)))));
 }
 
 const notice = (tone, sentence, detail) =>

@@ -87,7 +87,7 @@ struct StatusText {
         var warnings = status.members.filter(\.diskFailed).map {
             "\($0.name): cannot write the cluster log to disk; the node does not vote until it can"
         }
-        warnings += (status.warnings ?? []).map { "warning: " + $0 }
+        warnings += Self.warnings(of: status).map { "warning: " + $0 }
         notes += warnings.prefix(warningsMax)
         if warnings.count > warningsMax {
             notes.append("\(warningsMax) of \(warnings.count) warnings are shown; 'henge status -o wide' lists all")
@@ -135,6 +135,14 @@ struct StatusText {
         return parts.flatMap { label, text, tint in
             text.map { Line.sentence($0, label: label + ": ", tint, columns: columns) } ?? []
         }
+    }
+
+    /// Leaves out a warning that only repeats the cause and the action of `healthLines`.
+    static func warnings(of status: ClusterStatus) -> [String] {
+        guard let reason = status.health?.reason, let advice = status.health?.advice else {
+            return status.warnings ?? []
+        }
+        return (status.warnings ?? []).filter { $0 != "\(reason); \(advice)" }
     }
 
     private static func tint(_ level: HealthReport.Level) -> Line.Tint {

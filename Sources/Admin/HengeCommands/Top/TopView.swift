@@ -106,7 +106,8 @@ struct TopView: LiveView {
             facts.append("local reads \(CompactText.percent(min(1, local / total.reads)))")
         }
         facts += ["errors \(CompactText.rate(overview.total?.errors))/s", "via \(status.node)"]
-        let warnings = (status.warnings ?? []).prefix(Self.warningsMax).map { Line("warning: " + $0).cut(to: columns) }
+        let warnings = StatusText.warnings(of: status).prefix(Self.warningsMax)
+            .map { Line("warning: " + $0).cut(to: columns) }
         return StatusText.healthLines(status, columns: columns) + warnings + Line.facts(facts, columns: columns)
     }
 
