@@ -148,19 +148,28 @@ package struct ClusterCondition: Hashable, Sendable {
         member.isLiving && member.isVoter && !impairments.contains { $0.interruptsVoting && $0.member == member.name }
     }
 
+    /// The placements without quarantined members, which are about to lose their copies.
+    private var reliablePlacements: [Set<Int>] {
+        let names = impairments.filter { $0.state == .quarantined }.map(\.member)
+        if names.isEmpty { return placements }
+        let quarantined = members.indices.filter { names.contains(members[$0].name) }
+        // A last copy stays until it has been transferred.
+        return placements.map { $0.allSatisfy(quarantined.contains) ? $0 : $0.subtracting(quarantined) }
+    }
+
     /// Whether all is served, with all items, once these members are lost at the same time.
     func survives(loss lost: Set<Int>) -> Bool {
         let left = living.filter { !lost.contains($0) }
         guard left.contains(where: { !members[$0].isWitness }) else { return false }
         guard mayGoOnAlone || left.count(where: { isReliableVoter(members[$0]) }) * 2 > votes else { return false }
-        return !placements.contains { $0.isSubset(of: lost) }
+        return !reliablePlacements.contains { $0.isSubset(of: lost) }
     }
 
     /// The failure tolerance: how many arbitrary members may fail at the same time.
     package var survivableLosses: Int {
         guard hasLease, withoutPrimary == 0 else { return 0 }
         let servers = living.count { !members[$0].isWitness } - 1
-        let spareReplicas = (placements.map(\.count).min() ?? 1) - 1
+        let spareReplicas = (reliablePlacements.map(\.count).min() ?? 1) - 1
         let votesLeft = mayGoOnAlone ? .max : members.count(where: isReliableVoter) - votes / 2 - 1
         return max(0, min(servers, spareReplicas, votesLeft))
     }
