@@ -52,6 +52,8 @@ extension ControlPlane {
         switch question {
         case .doubtful:
             guard localLog.leaseUntil <= call.now.instant else { return }
+            // In a stop of all nodes, a fork would serve nobody, and make the others discard their saved stores.
+            if lifecycle.isDrainingClients, !peers.isAnyoneLeft { return }
             count(.separated, &call)
             replaceLog(log.separated(emptied: slices, now: call.now.instant), nil, &call)
         case .written(let shared, let other?):
