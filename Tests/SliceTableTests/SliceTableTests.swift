@@ -233,6 +233,21 @@ import Testing
         #expect((0..<10).filter { other.table[$0].emptyIndex == other.table.appliedIndex } == [3, 4, 5, 8])
     }
 
+    @Test(arguments: [ClusterVersion.fourth, .fifth])
+    func `a slice that the other branch has written does not resume with its old items`(version: ClusterVersion) {
+        var course = course()
+        let settings = ClusterSettings(replicas: 2, partitionCode: 2, fenceDelayMilliseconds: 600)
+        course.apply(.configure(ClusterProfile(version: version, id: 9, settings: settings)))
+        course.apply(.drop(nodeGeneration(2)), by: nodeGeneration(1), 0..<2)
+        course.apply(.drop(nodeGeneration(3)), by: nodeGeneration(1), 0..<2)
+        course.apply(.end(nodeGeneration(1), isOver: true, reassignments: []))
+        course.apply(.comeBack(nodeGeneration(2), emptied: [0..<1], lost: []))
+        course.apply(.resume(nodeGeneration(1, 2), after: 1))
+        // Members of release 0.5 resume it, and the tables must not differ.
+        #expect(course.table[0].inSync.isEmpty == (version == .fifth))
+        #expect(!course.table[1].inSync.isEmpty)
+    }
+
     @Test func `a replica that has joined the other branch first has reported its slices itself`() {
         var leaving = course()
         leaving.apply(.drop(nodeGeneration(3)), by: nodeGeneration(1), 0..<10)

@@ -107,9 +107,10 @@ package struct SliceRow: Hashable, Sendable {
         emptyIndex = index
     }
 
-    /// Makes all replicas discard their items, because newer writes in another branch are lost.
+    /// Makes all replicas discard their items, because newer writes in another branch are lost. A slice without replicas
+    /// stops waiting for the node that still has its items.
     mutating func empty(at index: UInt64) {
-        guard !inSync.isEmpty else { return }
+        guard !inSync.isEmpty else { return abandon() }
         epoch += 1
         emptyEpoch = epoch
         emptyIndex = index

@@ -266,7 +266,13 @@ package struct SliceTable: Hashable, Sendable {
             for loss in lost where !loss.nodeGenerations.contains(where: { slot(of: $0) != nil }) {
                 emptied += loss.slices
             }
-            for slices in emptied { update(slices, at: index, changed: &changed) { $0.empty(at: index) } }
+            // Release 0.5 leaves a slice without replicas as it is, and all members must have the same table.
+            let endsWaits = profile?.version ?? .first >= .fifth
+            for slices in emptied {
+                update(slices, at: index, changed: &changed) { row in
+                    if endsWaits || !row.inSync.isEmpty { row.empty(at: index) }
+                }
+            }
         case .resume(let nodeGeneration, let last): resume(nodeGeneration, after: last, at: index, changed: &changed)
         case .configure(let profile): adopt(profile)
         case .quarantine(let new): record(new)

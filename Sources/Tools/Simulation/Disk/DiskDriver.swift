@@ -25,7 +25,8 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
     private weak var process: Process?
     /// The write in flight.
     private var write: (offset: Int, bytes: [UInt8], syncsFirst: Bool)?
-    private var writeBegan: UInt64 = 0
+    /// By the monotonic clock, which a freeze stops.
+    private var writeBegan = Instant(nanoseconds: 0)
     /// False while the writer writes, or has a wake scheduled.
     private var isWriterAsleep = false
     private var isReplicationWoken = false
@@ -93,7 +94,7 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
             guard !postponeIfStalled(event), let write = write.take() else { return }
             let isDone = disk.write(write.bytes, at: write.offset, syncsFirst: write.syncsFirst, time: world.time)
             let now = process.node.instant(at: world.time)
-            process.shards.disk?.finishWrite(isDone: isDone, nanoseconds: world.time - writeBegan, now: now)
+            process.shards.disk?.finishWrite(isDone: isDone, nanoseconds: now.nanoseconds(since: writeBegan), now: now)
             if isDone { startWrite(process) } else { schedule(.wakeWriter, after: Self.retryNanoseconds) }
         case .read(let read, let index, let early):
             guard !postponeIfStalled(event) else { return }
@@ -114,7 +115,7 @@ final class DiskDriver: DiskHost, @unchecked Sendable {
         }
         checkAlignment(next.offset, next.bytes.count)
         write = (next.offset, Array(next.bytes), next.syncsFirst)
-        writeBegan = world.time
+        writeBegan = process.node.instant(at: world.time)
         schedule(
             .written,
             after: disk.writeNanoseconds(byteCount: next.bytes.count, syncsFirst: next.syncsFirst, time: world.time)
