@@ -63,6 +63,38 @@ struct Branching: Sendable {
         isForlorn = true
         return true
     }
+
+    mutating func ask(_ nodes: [NodeID], _ now: Instant) {
+        inquiryCount += 1
+        inquiry = Inquiry(number: inquiryCount, since: now, open: nodes)
+    }
+
+    /// Begins the inquiry anew if it lacks some of these nodes.
+    mutating func askToo(_ nodes: [NodeID], _ now: Instant) {
+        let open = inquiry?.open ?? []
+        if nodes.contains(where: { !open.contains($0) }) { ask(nodes + open.filter { !nodes.contains($0) }, now) }
+    }
+
+    /// Ends the inquiry once all nodes have answered or have had their time.
+    mutating func endInquiry(afterMilliseconds patience: UInt64, _ now: Instant) {
+        if let inquiry, inquiry.open.isEmpty || now.milliseconds(since: inquiry.since) >= patience {
+            self.inquiry = nil
+        }
+    }
+
+    /// Records that another node in this branch has no quorum.
+    mutating func noteLonely(_ sender: NodeGeneration, isBetter: Bool, _ now: Instant) {
+        lonely.removeAll { $0.nodeGeneration.node == sender.node }
+        lonely.append((sender, now))
+        if isBetter { betterHeard = now }
+    }
+
+    /// Whether the quorum has been silent for so long, and no other node is about to fork.
+    func isForkDue(afterMilliseconds silence: UInt64, _ now: Instant) -> Bool {
+        // A fork would void the saved stores of both sides. A voter that is back gets the usual time to answer.
+        now.milliseconds(since: max(majorityHeard, savedVoterAwaited)) >= silence
+            && now.milliseconds(since: betterHeard) >= 1000
+    }
 }
 
 /// Describes a node's join of an existing log.
@@ -133,13 +165,9 @@ extension ClusterLog {
             let live = Set(members.filter { !$0.isDown }.map(\.nodeGeneration.node))
             branching.inquiry?.open.removeAll { !live.contains($0) }
         }
-        if let inquiry = branching.inquiry {
-            let patience = mayBranch ? branchMilliseconds : Self.lonelyMilliseconds
-            if inquiry.open.isEmpty || now.milliseconds(since: inquiry.since) >= patience {
-                branching.inquiry = nil
-            } else if isDue || !mayBranch {
-                for node in inquiry.open { send(.inquiry(inquiry.number), to: node, &effects) }
-            }
+        branching.endInquiry(afterMilliseconds: mayBranch ? branchMilliseconds : Self.lonelyMilliseconds, now)
+        if let inquiry = branching.inquiry, isDue || !mayBranch {
+            for node in inquiry.open { send(.inquiry(inquiry.number), to: node, &effects) }
         }
         guard mayBranch else { return }
         if (appliedVoters.all + raft.newestVoters.all).contains(where: { $0 != id && savedSlices.awaits($0) }) {
@@ -152,11 +180,7 @@ extension ClusterLog {
                 send(.lonely(appliedIndex: appliedIndex), to: member.nodeGeneration.node, &effects)
             }
         }
-        // A fork would void the saved stores of both sides. A voter that is back gets the usual time to answer.
-        let silentSince = max(branching.majorityHeard, branching.savedVoterAwaited)
-        guard now.milliseconds(since: silentSince) >= branchMilliseconds,
-            now.milliseconds(since: branching.betterHeard) >= 1000
-        else { return }
+        guard branching.isForkDue(afterMilliseconds: branchMilliseconds, now) else { return }
         branching.isOver = true
         branching.silentVoters = appliedVoters.all.filter { $0 != id && !isInContact(with: $0) }
         effects.append(.separate)
@@ -179,7 +203,7 @@ extension ClusterLog {
     /// Asks all nodes in the table or in gossip for their branch. This node does not serve during the inquiry.
     mutating func inquire(_ now: Instant) {
         guard configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
-        ask(othersInTable + membersOutside, now)
+        branching.ask(othersInTable + membersOutside, now)
         branching.majorityHeard = now
     }
 
@@ -192,14 +216,7 @@ extension ClusterLog {
         guard mayBranch || hasRestarted, configuration.branchMilliseconds != nil, appliedIndex > 0 else { return }
         // A node that already serves does not wait for each new member.
         let outside = leaseGiven.nanoseconds == 0 ? membersOutside : []
-        let nodes = returned + outside.filter { !branching.unasked.contains($0) }
-        let open = branching.inquiry?.open ?? []
-        if nodes.contains(where: { !open.contains($0) }) { ask(nodes + open.filter { !nodes.contains($0) }, now) }
-    }
-
-    private mutating func ask(_ nodes: [NodeID], _ now: Instant) {
-        branching.inquiryCount += 1
-        branching.inquiry = .init(number: branching.inquiryCount, since: now, open: nodes)
+        branching.askToo(returned + outside.filter { !branching.unasked.contains($0) }, now)
     }
 
     /// The stored log from which this node starts a new branch. It replaces the log on disk.
@@ -248,13 +265,6 @@ extension ClusterLog {
                 send(.inquiry(0), to: sender.node, &effects)
             }
         }
-    }
-
-    /// Records that another node in this branch has no quorum.
-    mutating func receiveLonely(_ index: UInt64, from sender: NodeGeneration, _ now: Instant) {
-        branching.lonely.removeAll { $0.nodeGeneration.node == sender.node }
-        branching.lonely.append((sender, now))
-        if (index, nodeGeneration.node) > (appliedIndex, sender.node) { branching.betterHeard = now }
     }
 
     mutating func receive(

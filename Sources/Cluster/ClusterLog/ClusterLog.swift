@@ -68,12 +68,6 @@ package struct TableNews: Hashable, Sendable {
 }
 
 package struct ClusterLog: ~Copyable, Sendable {
-    /// What is known of a voter that answered.
-    struct Contact: Sendable {
-        var voter: NodeID
-        var heard: Instant
-    }
-
     /// The state for pulling entries from a voter.
     struct Feed: Sendable {
         /// The node to pull from.
@@ -137,8 +131,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private var readIndex = ReadIndex<ReadConfirmation>()
     /// When the granted lease expires. It stays valid through a change of voters, which waits for it.
     private(set) var leaseGiven = Instant(nanoseconds: 0)
-    /// Voters that answered a ping lately.
-    private var contacts: [Contact] = []
+    private var contacts = VoterContacts()
     private var leaderByHearsay: NodeID?
     var feed: Feed
     var waiters: [Waiter] = []
@@ -296,7 +289,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     package var pace: ClusterPace { ClusterPace(members: members.count) }
 
     /// For a node without a log: whether it has heard from a node that has one.
-    package var hasHeardOfOthers: Bool { arrival != nil || !feed.hearsay.isEmpty || !contacts.isEmpty }
+    package var hasHeardOfOthers: Bool { arrival != nil || !feed.hearsay.isEmpty || !contactedVoters.isEmpty }
 
     /// Whether writing the log to this node's disk has failed.
     package var hasStorageFailed: Bool { raft.hasStorageFailed }
@@ -450,7 +443,8 @@ package struct ClusterLog: ~Copyable, Sendable {
             feed.nextPull = now.advanced(byMilliseconds: pace.searchMilliseconds)
         case .entries(let segment): take(segment, from: sender.node, now)
         case .snapshot(let part): take(part, from: sender.node, now)
-        case .lonely(let index): receiveLonely(index, from: sender, now)
+        case .lonely(let index):
+            branching.noteLonely(sender, isBetter: (index, nodeGeneration.node) > (appliedIndex, sender.node), now)
         case .inquiry(let number): tellLineage(number, to: sender.node, of: message.branch, &effects)
         case .lineage(let lineage): receive(lineage, from: sender, stamp: message.stamp, now, &effects)
         }
@@ -596,7 +590,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         var buffer = ByteBuffer()
         for entry in entries { entry.encode(into: &buffer) }
         let command = buffer.array()
-        let contacted = leaderByHearsay.flatMap { isInContact(with: $0) ? $0 : nil } ?? contacts.first?.voter
+        let contacted = leaderByHearsay.flatMap { isInContact(with: $0) ? $0 : nil } ?? contactedVoters.first
         let through = isFed ? contacted : nil
         let answer = withRaft(now, &effects) { $0.propose(command, through: through, now: now, effects: &$1) }
         if case .accepted(let index, _) = answer { return index }
@@ -741,7 +735,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     // MARK: Leases
 
     private mutating func pingVoters(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
-        contacts.removeAll { now.milliseconds(since: $0.heard) > configuration.pullMilliseconds * 2 }
+        contacts.expire(afterMilliseconds: configuration.pullMilliseconds * 2, now: now)
         let number = lease.ping(now: now)
         pingedAt = now
         forks.notePing(number)
@@ -819,29 +813,21 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Whether a voter has left a ping unanswered.
     func isOverdue(_ voter: NodeID, _ now: Instant) -> Bool {
-        guard let contact = contacts.first(where: { $0.voter == voter }) else { return true }
-        return now.milliseconds(since: contact.heard) >= configuration.leases.overdueMilliseconds
+        !contacts.hasHeard(voter, withinMilliseconds: configuration.leases.overdueMilliseconds, now: now)
     }
 
     /// Whether a voter has answered within the duration of a lease.
     func hasAnswered(_ voter: NodeID, _ now: Instant) -> Bool {
-        let limit = configuration.leases.leaseMilliseconds
-        return contacts.contains { $0.voter == voter && now.milliseconds(since: $0.heard) < limit }
+        contacts.hasHeard(voter, withinMilliseconds: configuration.leases.leaseMilliseconds, now: now)
     }
 
-    func isInContact(with voter: NodeID) -> Bool { contacts.contains { $0.voter == voter } }
+    func isInContact(with voter: NodeID) -> Bool { contacts.contains(voter) }
 
-    var contactedVoters: [NodeID] { contacts.map(\.voter) }
+    var contactedVoters: [NodeID] { contacts.voters }
 
-    mutating func forgetContact(_ node: NodeID) { contacts.removeAll { $0.voter == node } }
+    mutating func forgetContact(_ node: NodeID) { contacts.forget(node) }
 
-    mutating func noteContact(_ voter: NodeID, _ now: Instant) {
-        if let index = contacts.firstIndex(where: { $0.voter == voter }) {
-            contacts[index].heard = now
-        } else {
-            contacts.append(Contact(voter: voter, heard: now))
-        }
-    }
+    mutating func noteContact(_ voter: NodeID, _ now: Instant) { contacts.note(voter, now: now) }
 
     /// Reports overdue generations to the leader, and the time since this voter last answered those being fenced.
     private mutating func reportSilences(_ now: Instant, _ effects: inout [ClusterLogEffect]) {
@@ -890,7 +876,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             let waited = now.milliseconds(since: started)
             guard let lost = arrival.lost.report(to: table, waitedMilliseconds: waited) else { return }
             nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
-            _ = record([.comeBack(nodeGeneration, emptied: emptied, lost: lost)], now, &effects)
+            _ = record(table.entries(forReturnOf: nodeGeneration, emptied: emptied, lost: lost), now, &effects)
             return
         }
         // Without contact to a quorum, this generation would be fenced again, and so would the next.

@@ -259,18 +259,13 @@ package struct SliceTable: Hashable, Sendable {
             }
         case .weigh(let other, let slices):
             if branches.weight(against: other) == nil { branches.weights.append(.init(other: other, slices: slices)) }
-        case .comeBack(let nodeGeneration, var emptied, let lost):
+        case .comeBack(let nodeGeneration, let emptied, let lost):
             guard !branches.hasReturned(nodeGeneration) else { return }
             branches.noteReturn(of: nodeGeneration)
             end(nodeGeneration, isOver: true, reassignments: [], at: index, &changed)
-            for loss in lost where !loss.nodeGenerations.contains(where: { slot(of: $0) != nil }) {
-                emptied += loss.slices
-            }
-            // Release 0.5 leaves a slice without replicas as it is, and all members must have the same table.
-            let endsWaits = profile?.version ?? .first >= .fifth
-            for slices in emptied {
-                update(slices, at: index, changed: &changed) { row in
-                    if endsWaits || !row.inSync.isEmpty { row.empty(at: index) }
+            for slices in emptied + unreported(of: lost) {
+                update(slices, at: index, changed: &changed) { [emptiesWaitingSlices] row in
+                    if emptiesWaitingSlices || !row.inSync.isEmpty { row.empty(at: index) }
                 }
             }
         case .resume(let nodeGeneration, let last): resume(nodeGeneration, after: last, at: index, changed: &changed)
