@@ -7,15 +7,19 @@ refill is dropped or expires early, so neither server gets it. `cache-aside.txt`
 from __future__ import annotations
 
 import collections
+import re
 
 import packets
 import rewritings
 from units import MARK, Packet, Side, Unit
 
 READS = {"get", "gets", "getk", "gat", "gats", "gatk", "mg"}
+TOUCHES = {"touch", "gat", "gats", "gatk", "mg"}
 WRITES = {"set", "add", "replace", "append", "prepend", "cas", "incr", "decr", "delete", "ms", "md", "ma"}
 # Larger expiry times are Unix times.
 RELATIVE_EXPIRY_MAX = 2_592_000
+# Which word of a classic command is its expiry time.
+EXPIRY_INDEXES = {"set": 3, "add": 3, "touch": 2, "gat": 1, "gats": 1}
 
 
 class Refills:
@@ -31,6 +35,8 @@ class Refills:
         """Takes a unit with memcached's answer."""
         name, key = _name(unit), self._side.item(unit)
         creates = name == "mg" and rewritings.flag(unit, b"N") is not None
+        if name in TOUCHES and self._has_expired(unit):
+            self._invalidated.update(each for each in self._keys(unit) if self._open[each])
         if unit.flushes:
             self._invalidated.update(+self._open)
         elif name in READS and not creates:
@@ -47,16 +53,22 @@ class Refills:
         elif _name(unit) == "mg":
             is_miss = not answer or answer.startswith(b"EN")
         else:
-            keys = (self._side.fill(mark[0]) for mark in MARK.finditer(unit.line) if mark[1] in (b"key", b"long"))
-            return [key for key in keys if b"VALUE %s " % key not in answer]
+            return [key for key in self._keys(unit) if b"VALUE %s " % key not in answer]
         return [self._side.item(unit)] if is_miss else []
 
+    def _keys(self, unit: Unit) -> list[bytes]:
+        if isinstance(unit, Packet) or _name(unit) == "mg":
+            return [self._side.item(unit)]
+        return [self._side.fill(mark[0]) for mark in MARK.finditer(unit.line) if mark[1] in (b"key", b"long")]
+
     def _has_expired(self, unit: Unit) -> bool:
-        """A store with an expiry time in the past is a delete."""
+        """A store or a touch with an expiry time in the past is a delete."""
         if isinstance(unit, Packet):
             return dict(unit.fields).get("expiry", 0) > RELATIVE_EXPIRY_MAX
         asked = self._side.text(unit)
-        expiry = int(rewritings.flag(asked, b"T") or 0) if _name(unit) == "ms" else int(asked.words[3])
+        index = EXPIRY_INDEXES.get(_name(unit))
+        word = b"".join(asked.words[index : index + 1]) if index else rewritings.flag(asked, b"T") or b""
+        expiry = int(word) if re.fullmatch(rb"[+-]?\d+", word) else 0
         return expiry < 0 or RELATIVE_EXPIRY_MAX < expiry < self._side.now
 
 
