@@ -99,6 +99,16 @@ import Testing
         #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
     }
 
+    @Test func `a disk is not judged by the report of an earlier generation`() {
+        var (board, report) = (HealthBoard(), SicknessReport())
+        report.disk.isFailing = true
+        board.note(report, from: nodes[0], now: time(0))
+        board.forgetDisk(of: nodes[0])
+        #expect(board.evidence(against: nodes[0], voters: nodes) == nil)
+        board.note(report, from: nodes[0], now: time(1000))
+        #expect(board.evidence(against: nodes[0], voters: nodes)?.cause == .failingDisk)
+    }
+
     @Test func `the last disk to recover from a shared fault does not count as failing`() {
         var (board, failing) = (HealthBoard(), SicknessReport())
         failing.disk.isFailing = true

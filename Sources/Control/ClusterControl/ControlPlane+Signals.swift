@@ -39,13 +39,14 @@ extension ControlPlane {
         }
     }
 
-    /// Whether the proposal adds a replica, or removes one that works and that the ring no longer wants.
+    /// Whether the proposal adds a replica, or removes a surplus one that works and that the ring no longer wants.
     private func mayDefer(_ proposal: ServingState.Proposal, of slice: Int) -> Bool {
         guard proposal.kind == .drop else { return proposal.kind == .add }
-        guard !localLog.isBeingReplaced, log.table[slice].inSync.contains(proposal.replica),
+        let (inSync, owners) = (log.table[slice].inSync, ring.owners(of: slice))
+        guard !localLog.isBeingReplaced, inSync.contains(proposal.replica), inSync.count > owners.count,
             let number = peers.number(of: log.table.nodeGeneration(in: proposal.replica))
         else { return false }
-        return peers.isReachable(Int(number.value)) && !ring.owners(of: slice).contains(number)
+        return peers.isReachable(Int(number.value)) && !owners.contains(number)
     }
 
     private mutating func receive(_ slices: [Range<Int>], for question: SliceQuestion, _ call: inout ControlCall) {

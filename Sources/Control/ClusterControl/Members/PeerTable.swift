@@ -187,6 +187,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         peers[index].isGone = true
         peers[index].isControlConnected = false
         peers[index].dataLanes = 0
+        health.board.forgetDisk(of: peers[index].nodeGeneration.node)
     }
 
     /// This node's next generation keeps its number.

@@ -54,6 +54,11 @@ struct HealthBoard: Sendable {
         if report != SicknessReport() { entries.append(Entry(sender: sender, report: report, at: now)) }
     }
 
+    /// A member's generation has ended. Its next one is judged by its own reports of the disk.
+    mutating func forgetDisk(of node: NodeID) {
+        for index in entries.indices where entries[index].sender == node { entries[index].report.disk = DiskEvidence() }
+    }
+
     /// Drops outdated evidence, and returns this node's report if one is due.
     mutating func report(
         of own: NodeID,

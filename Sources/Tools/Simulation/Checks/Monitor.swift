@@ -402,10 +402,10 @@ extension World {
     }
 
     /// Logs every node's role for the first few unserved slices.
-    private func describeBare() {
+    func describeBare() {
         let alive = runningMembers
         var held: [Bool] = Array(repeating: false, count: Slice.count)
-        for process in alive {
+        for process in alive where isServing(process) {
             process.shards.withEach { shard in shard.servedSlices { slice, _ in held[slice] = true } }
         }
         for process in alive {

@@ -105,7 +105,8 @@ extension World {
                 if let process = client.process, !process.isPaused, time - process.resumedAt > patience,
                     !mayWaitForMemory(client)
                 {
-                    fail("client \(client.index) got no answer from \(client.process?.node.name ?? "") in 12 s")
+                    let requests = client.inFlight.prefix(20).map { "\($0.kind)" }.joined(separator: ", ")
+                    fail("client \(client.index) got no answer from \(process.node.name) in 12 s: \(requests)")
                 }
                 let process = client.process
                 client.lose(in: self)

@@ -162,7 +162,9 @@ final class ClusterWatch {
         service.note(tolerance)
         guard service.expectsService else { return }
         let delay = world.members.map(\.fenceDelayMilliseconds).max() ?? 0
-        report(service.judge(outage(healthy), faults, fenceDelayMilliseconds: delay, at: world.time))
+        let finding = service.judge(outage(healthy), faults, fenceDelayMilliseconds: delay, at: world.time)
+        report(finding)
+        if finding != nil { world.describeBare() }
     }
 
     private func outage(_ healthy: [Process]) -> ServiceCheck.Outage? {
