@@ -20,6 +20,17 @@ struct AccessLog: ~Copyable {
         return true
     }
 
+    /// Removes a hash from the latest entries, and returns how often it was there.
+    mutating func take(_ hash: UInt64, amongLatest latest: Int) -> Int {
+        guard var kept = (max(0, count - latest)..<count).first(where: { hashes[$0] == hash }) else { return 0 }
+        for index in kept + 1..<count where hashes[index] != hash {
+            hashes[kept] = hashes[index]
+            kept += 1
+        }
+        defer { count = kept }
+        return count - kept
+    }
+
     mutating func take(_ body: (UnsafeBufferPointer<UInt64>) -> Void) {
         body(UnsafeBufferPointer(start: hashes, count: count))
         count = 0

@@ -110,6 +110,11 @@ extension Shard {
         accesses.take(body)
     }
 
+    /// Forgets the accesses of one hash among the latest ones, and returns their number.
+    public mutating func takeAccesses(of hash: UInt64, amongLatest latest: Int) -> Int {
+        accesses.take(hash, amongLatest: latest)
+    }
+
     /// Records a hint for a replica's read that has left the item's frequency as it was, but would have changed the
     /// primary's record of accesses. That is at most one a second for each item.
     public mutating func reportRead(of item: ItemView, now: Now) {

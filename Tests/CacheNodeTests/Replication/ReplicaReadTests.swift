@@ -140,6 +140,27 @@ import Testing
         }
     }
 
+    @Test func `reads that are reported ahead of a write count for the old value only`() throws {
+        let cluster = try cluster()
+        let hash = keys[0].withUnsafeBytes { KeyHash.hash($0) }
+        func isFetched() -> Bool? {
+            keys[0].withUnsafeBytes { key in
+                cluster.look(0) { $0.peek(hash: hash, key: key, now: cluster.now)?.isFetched }
+            }
+        }
+        permit(cluster)
+        for _ in 0..<2 { #expect(read(cluster) == hit("a")) }
+        cluster.change(1) { shard, turn in AccessReports.sendReads(of: hash, to: PeerNumber(1), &shard.core, &turn) }
+        try cluster.run()
+        #expect(isFetched() == true)
+        cluster.request(0, .set, keys[0], "b")
+        try cluster.run()
+        cluster.pass(60)
+        cluster.advance(1)
+        try cluster.run()
+        #expect(isFetched() == false)
+    }
+
     @Test(arguments: [false, true])
     func `a value that another replica may lack is asked of the primary`(isOff: Bool) throws {
         let cluster = try cluster(3, rules: isOff ? .without(\.replicasReadSettled) : .all)

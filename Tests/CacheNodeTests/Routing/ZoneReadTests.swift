@@ -58,6 +58,21 @@ import Testing
         #expect(requests.map(\.peer) == [primary, primary, primary, replica])
     }
 
+    @Test func `such a get does not overtake an earlier read that has gone to a replica`() throws {
+        let worker = worker()
+        let client = TestClient(worker)
+        client.send("mg a v\r\nmg a h\r\n")
+        let first = try worker.takeForwarded()
+        #expect(first.map(\.peer) == [replica])
+        worker.respond(first[0], .miss)
+        client.pump()
+        #expect(try worker.takeForwarded().map(\.peer) == [primary])
+    }
+
+    @Test func `such gets do not wait for each other`() throws {
+        #expect(try asked(worker(), "mg a h\r\nmg a l\r\n").map(\.peer) == [primary, primary])
+    }
+
     @Test(.slow) func `the primary is asked unless the replica saves a trip between zones and can answer`() throws {
         let disconnected = worker()
         disconnected.disconnect(3)

@@ -89,6 +89,29 @@ import Testing
         #expect(statistics.clientBytes == 0 && worker.plane.requestCount == 0)
     }
 
+    @Test func `deferred reads at a silent primary do not each wait the full timeout`() throws {
+        let client = TestClient(worker)
+        client.send("get far far far far far far\r\n")
+        for request in try worker.takeForwarded() { worker.respond(request, .deferred, number: 40_000) }
+        var text = ""
+        for _ in 0..<90 {
+            worker.pass(100)
+            text += client.take()
+        }
+        #expect(text == "END\r\n")
+    }
+
+    @Test func `a deferred read keeps the time that it had left`() throws {
+        let client = TestClient(worker)
+        client.send("get far\r\n")
+        worker.pass(4000)
+        worker.respond(try #require(try worker.takeForwarded().last), .deferred, number: 40_000)
+        for _ in 0..<9 { worker.pass(100) }
+        #expect(client.take() == "")
+        for _ in 0..<3 { worker.pass(100) }
+        #expect(client.take() == "END\r\n")
+    }
+
     @Test func `a read that the primary has deferred is repeated with an allowance for the value`() throws {
         let client = TestClient(worker)
         client.send("get far\r\n")

@@ -83,17 +83,15 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             frame.abandonableAt = .max
         }
         if frame.writer != 0, !routes.checksAbandonedKeys { frame.writer = 0 }
-        let isBehind = now.milliseconds(since: suspension.lastTimeout) < configuration.requestBehindMilliseconds
         let timeout =
             suspension.isAwaited
             ? configuration.timeoutMilliseconds(isRead: frame.isRead) : configuration.requestMilliseconds
-        let patience = isBehind ? min(timeout, configuration.requestBehindMilliseconds) : timeout
         var request = PendingRequest<Delegate.Tag>(
             suspension.tag,
             slice: Int(entry.pointee.slice),
             frame: frame,
             since: now,
-            deadline: now.advanced(byMilliseconds: patience)
+            deadline: deadline(after: timeout, lastTimeout: suspension.lastTimeout, now)
         )
         request.mayReadCopy = entry.pointee.mayReadCopy
         if configuration.rules.forwardsWritesAsOverdue { request.noteWait(since: suspension.waitsSince) }
@@ -139,6 +137,15 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if request.pointee.window != nil { leaveWindow(request, answeredAt: ending == .answered ? now : nil) }
         if !request.pointee.isDetached { delegate.finish(request, reply, ending, hasRoom: freeCount > 0, now) }
         if request.pointee.transferBytes > RequestTable<Delegate.Tag>.frameBytesKept { table.releaseFrame(of: id) }
+    }
+
+    /// A request right behind one that has timed out gets less time, so that a client does not wait for each in full.
+    @inline(__always)
+    private func deadline(after timeout: UInt64, lastTimeout: Instant, _ now: Instant) -> Instant {
+        let short = configuration.requestBehindMilliseconds
+        return now.advanced(
+            byMilliseconds: now.milliseconds(since: lastTimeout) < short ? min(timeout, short) : timeout
+        )
     }
 
     @inline(__always)
@@ -299,7 +306,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         leaveWindow(request, answeredAt: now)
         delegate.deferValue(of: request, id: id, valueBytes: valueBytes)
-        request.pointee.deferValue(of: valueBytes)
+        request.pointee.deferValue(of: valueBytes, now)
         wait(id, request, for: .clientRoom)
         statistics.deferredReads += 1
     }
@@ -322,11 +329,14 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         return true
     }
 
-    /// Ends a read's deferral. It may have to wait for the window to `peer` next.
-    mutating func resume(_ id: UInt64, _ request: Pending, at peer: PeerNumber, _ now: Instant) {
+    /// Ends a read's deferral, which does not count towards its timeout. It may have to wait for the window to `peer` next.
+    ///
+    /// - Parameter lastTimeout: see `Suspension`.
+    mutating func resume(_ id: UInt64, _ request: Pending, at peer: PeerNumber, lastTimeout: Instant, _ now: Instant) {
         endWait(of: request)
-        let timeout = configuration.timeoutMilliseconds(isRead: request.pointee.isRead)
-        request.pointee.restart(until: now.advanced(byMilliseconds: timeout))
+        let left = max(UInt64(request.pointee.leftMilliseconds), configuration.requestBehindMilliseconds)
+        let timeout = min(left, configuration.timeoutMilliseconds(isRead: request.pointee.isRead))
+        request.pointee.restart(until: deadline(after: timeout, lastTimeout: lastTimeout, now))
         if request.pointee.transferBytes > configuration.buffers.smallBytes { enterWindow(of: peer, id, request) }
     }
 

@@ -75,6 +75,8 @@ struct PendingRequest<Tag> {
     /// Since when its client has waited; no later than `since`.
     private(set) var waitsSince: Instant
     private(set) var deadline: Instant
+    /// While a read is deferred it has no deadline, and this is what was left of it.
+    private(set) var leftMilliseconds: UInt32 = 0
     private(set) var sentAt = Instant(nanoseconds: 0)
     /// Of a refill, the bound of its miss. Of a read that waits for a refill, the bound that it has as a miss.
     private(set) var bound: UInt64
@@ -312,7 +314,8 @@ struct PendingRequest<Tag> {
     mutating func leaveWindow() { window = nil }
 
     /// Prepares a read to wait until its caller has room for a value of this length.
-    mutating func deferValue(of valueBytes: Int) {
+    mutating func deferValue(of valueBytes: Int, _ now: Instant) {
+        leftMilliseconds = UInt32(clamping: deadline.milliseconds(since: now))
         (failoverSerial, window, deadline) = (0, nil, .distantFuture)
         expectValue(of: valueBytes)
     }

@@ -163,6 +163,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard entry.pointee.shard >= 0, let shards else {
             let (slice, now) = (Int(entry.pointee.slice), turn.now.instant)
             let peer = coordinator.destination(slice, mayReadCopy: entry.pointee.mayReadCopy, now)
+            if coordinator.routes.role(in: slice) == .replica { reportReads(of: entry.pointee.hash, to: peer, &turn) }
             sendAway(entry, to: peer, caller, &delegate, &turn)
             return
         }
@@ -304,6 +305,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let (id, request) = add(entry, caller, &delegate, turn.now.instant)
         coordinator.follow(execution, id, request, hash: entry.pointee.hash, &delegate, &turn)
+    }
+
+    /// See `AccessReports.sendReads`.
+    @inline(never)
+    private func reportReads(of hash: UInt64, to primary: PeerNumber, _ turn: inout Turn) {
+        guard coordinator.routes.isConnected(to: primary) else { return }
+        shards?.withShard(of: Slice.index(of: hash)) { AccessReports.sendReads(of: hash, to: primary, &$0.core, &turn) }
     }
 
     /// Forwards a request to the node that serves it.
@@ -514,11 +522,13 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     }
 
     /// Repeats a deferred read, for whose value the caller has reserved room.
-    mutating func fetch(_ id: UInt64, _ delegate: inout Delegate, _ turn: inout Turn) {
+    ///
+    /// - Parameter lastTimeout: see `Suspension`.
+    mutating func fetch(_ id: UInt64, lastTimeout: Instant, _ delegate: inout Delegate, _ turn: inout Turn) {
         guard let request = coordinator.requests[id] else { preconditionFailure("request \(id) is not deferred") }
         let now = turn.now.instant
         let peer = coordinator.destination(request.pointee.slice, mayReadCopy: request.pointee.mayReadCopy, now)
-        coordinator.requests.resume(id, request, at: peer, now)
+        coordinator.requests.resume(id, request, at: peer, lastTimeout: lastTimeout, now)
         if request.pointee.row == nil { coordinator.attempt(id, request, at: peer, &delegate, &turn) }
     }
 

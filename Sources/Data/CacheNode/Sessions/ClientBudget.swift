@@ -33,8 +33,8 @@ struct ClientBudget {
 
     /// An action that the budget now allows.
     enum Grant {
-        /// Repeat a deferred read.
-        case fetch(UInt64)
+        /// Repeat a deferred read. `lastTimeout` is when its session's last request timed out.
+        case fetch(UInt64, lastTimeout: Instant)
         /// Forget a deferred read, whose client is gone.
         case cancel(UInt64)
         /// End a deferred read as a miss, because its reply would be discarded.
@@ -266,7 +266,7 @@ struct ClientBudget {
             if fit == .later { break }
             if fit == .next, !mayTakeMemory { return false }
             storage.pointee.load.fetchFirst()
-            grants.append(.fetch(read.id))
+            grants.append(.fetch(read.id, lastTimeout: storage.pointee.state.gaveUpAt))
             recharge(storage)
         }
         guard storage.pointee.memory.wantedInputBytes > storage.pointee.memory.grantedInputBytes else { return true }

@@ -217,7 +217,9 @@ struct Responder: ~Copyable, RouterDelegate {
         let isOrdered = isForwarded && !entry.pointee.frame.isRead
         if isOrdered { storage.pointee.order.began(Int(entry.pointee.slice)) }
         let returnsValue = entry.pointee.frame.returnsValue
-        if returnsValue || entry.pointee.frame.isRead { storage.pointee.order.beganRead(Int(entry.pointee.slice)) }
+        if returnsValue || entry.pointee.frame.isRead {
+            storage.pointee.order.beganRead(Int(entry.pointee.slice), mayReadCopy: entry.pointee.mayReadCopy)
+        }
         storage.pointee.load.begin(returnsValue: returnsValue, valueBytes: entry.pointee.frame.value.count)
         return Suspension(
             tag: OwedReply(

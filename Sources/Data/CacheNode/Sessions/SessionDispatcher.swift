@@ -240,7 +240,7 @@ struct SessionDispatcher: ~Copyable {
         }
         let slice = Int(entry.pointee.slice)
         if storage.pointee.order.mustWait(for: slice)
-            || (storage.pointee.order.isReading(slice) && !entry.pointee.frame.isRead && writesAwaitReads)
+            || (storage.pointee.order.isReading(slice) && mustFollowReads(entry, storage.pointee.order))
         {
             storage.pointee.waitsForRequest = true
             return false
@@ -303,6 +303,12 @@ struct SessionDispatcher: ~Copyable {
         return true
     }
 
+    /// Whether a request waits for its session's pending reads of the slice; see `WriteOrder`.
+    @inline(__always)
+    private func mustFollowReads(_ entry: UnsafeMutablePointer<BatchKey>, _ order: borrowing WriteOrder) -> Bool {
+        entry.pointee.frame.isRead ? order.hasCopyReads && !entry.pointee.mayReadCopy : writesAwaitReads
+    }
+
     /// Defers a read whose value is on this node and does not fit the budget. Returns whether it did.
     @inline(never)
     private mutating func deferLocalValue(
@@ -322,7 +328,7 @@ struct SessionDispatcher: ~Copyable {
     mutating func grantMemory(_ router: inout ClientRouter, _ turn: inout Turn) {
         for grant in responder.budget.grant() {
             switch grant {
-            case .fetch(let id): router.fetch(id, &responder, &turn)
+            case .fetch(let id, let lastTimeout): router.fetch(id, lastTimeout: lastTimeout, &responder, &turn)
             case .cancel(let id): router.cancel(id)
             case .miss(let id): router.miss(id, &responder, &turn)
             case .receive(let session): responder.scheduler.resume(session)

@@ -17,14 +17,17 @@ struct WriteOrder: ~Copyable {
     /// Pending reads, and a bit for each by its slice until all have ended.
     private(set) var readCount = 0
     private var readBits = SIMD4<UInt64>()
+    /// Whether one of those reads may have gone to a replica. A read that goes straight to the primary could overtake it.
+    private(set) var hasCopyReads = false
 
     /// Whether a read of the slice may be pending.
     @inline(__always)
     func isReading(_ slice: Int) -> Bool { readCount > 0 && readBits[slice &>> 6 & 3] &>> UInt64(slice) & 1 != 0 }
 
     @inline(__always)
-    mutating func beganRead(_ slice: Int) {
-        if readCount == 0 { readBits = SIMD4() }
+    mutating func beganRead(_ slice: Int, mayReadCopy: Bool) {
+        if readCount == 0 { (readBits, hasCopyReads) = (SIMD4(), false) }
+        if mayReadCopy { hasCopyReads = true }
         readBits[slice &>> 6 & 3] |= 1 &<< UInt64(truncatingIfNeeded: slice)
         readCount &+= 1
     }

@@ -49,6 +49,14 @@ struct AccessReports: ~Copyable {
         for (peer, hashes) in batches.all { Self.send(hashes, to: peer, &core, &turn) }
     }
 
+    /// Sends a replica's pending hints for one key, ahead of a request for that key and on its link.
+    ///
+    /// The request may ask whether the item has been read, or replace it, and a later hint would count for the new value.
+    static func sendReads(of hash: UInt64, to primary: PeerNumber, _ core: inout ShardCore, _ turn: inout Turn) {
+        let count = core.store.takeAccesses(of: hash, amongLatest: accessesBatch)
+        if count > 0 { send(Array(repeating: hash, count: count), to: primary, &core, &turn) }
+    }
+
     /// Sends a slice's recent hints again, to a replica whose resync has just ended.
     @inline(never)
     func repeatHints(of slice: Int, to peer: PeerNumber, _ core: inout ShardCore, _ turn: inout Turn) {
