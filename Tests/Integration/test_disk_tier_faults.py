@@ -200,11 +200,23 @@ class OneBadDiskTest(DiskTierTest):
         self.assertEqual(done.returncode, 0, done.stderr)
         return cluster, items
 
+    def wait_restarted(self, cluster: Cluster) -> None:
+        """Slices cannot settle once n3 is quarantined for its disk, which a slow restart leaves time for."""
+
+        def is_over() -> bool:
+            if "took over from the previous process" not in cluster.log_tail("n1", 10_000):
+                return False
+            slices = cluster.status("n1")["ring"]["slices"]
+            is_settled = slices["settled"] == slices["total"] and not slices["short"]
+            return is_settled or "n3 is quarantined" in " ".join(cluster.run("status", via="n1").stdout.split())
+
+        nodes.poll("the end of the restart", time.monotonic() + 60, is_over, 0.1)
+
     @support.long
     def test_failing_reads_beside_a_hot_restart_cost_no_item(self) -> None:
         cluster, items = self.begin_restart_beside_failing_reads()
         self.assertEqual(items.read("n2", "n3"), 0, cluster.log_tail("n3"))
-        cluster.wait_settled()
+        self.wait_restarted(cluster)
         self.assert_all_right(cluster, items)
 
     @support.long
@@ -212,7 +224,7 @@ class OneBadDiskTest(DiskTierTest):
         """The restart waits for these reads, so they cannot wait for it."""
         cluster, items = self.begin_restart_beside_failing_reads()
         missed = items.read("n1")
-        cluster.wait_settled()
+        self.wait_restarted(cluster)
         self.assertEqual(self.assert_none_wrong(items), missed)
         self.assertIn("closed=0", cluster.log_tail("n1", 10_000))
 
