@@ -40,8 +40,10 @@ extension Scenario {
         ),
         patient(
             "the first spare cannot store the log",
-            nodes: 7,
-            [.slowDisk(20_000, [5]), .powerLoss(0), .awaitVoters(5, 6000, without: [0, 5])]
+            nodes: 5,
+            // Among nodes that start together, a spare may be up before a voter and take its place.
+            [.awaitVoters(5, 10_000, without: []), .addNode, .addNode, .settle(60_000)]
+                + [.slowDisk(20_000, [5]), .powerLoss(0), .awaitVoters(5, 6000, without: [0, 5])]
         ),
         patient(
             "a voter keeps failing",
