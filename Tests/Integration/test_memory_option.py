@@ -8,6 +8,7 @@ import subprocess
 
 import skips
 import support
+from documents import TOP
 from harness import large_reads
 from harness.bench_servers import statistics
 from harness.flood import flood
@@ -65,7 +66,8 @@ class StoreLimitTest(ClusterTest):
 class MemoryOptionTest(ClusterTest):
     def check(self, megabytes: int, *arguments: str) -> None:
         memory, generator = megabytes * MIB, Generator(pathlib.Path(support.henge).parent)
-        with LimitedCluster(support.henge, 1, seeds=False, memory=str(megabytes), arguments=arguments) as cluster:
+        program = subprocess.check_output([TOP / "cluster/harness/build", "henge"], text=True).strip()
+        with LimitedCluster(program, 1, seeds=False, memory=str(megabytes), arguments=arguments) as cluster:
             cluster.start_all()
             cluster.wait_ready()
             with MemoryWatch(cluster.process_ids).running() as watch:

@@ -403,6 +403,9 @@ class StoreFormatTest(MixedTest):
         running = self.nodes.installed("n1")
         with self.client() as client:
             keys = client.store([("key", 10, "")])
+            # The refusal goes by the count of items in the node's last report.
+            deadline = time.monotonic() + PATIENCE_SECONDS
+            nodes.poll("the item's report", deadline, lambda: self.nodes.status("n1")["members"][0]["items"] > 0)
             self.nodes.install("n1", program)
             self.assertIn("--force", self.henge("restart", program=program, code=REFUSED))
             self.assert_runs(self.nodes.node("n1").process.pid, running)
