@@ -15,10 +15,12 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
     package static let third = ClusterVersion(3)
     /// Primaries take deletes that a coordinator has kept through an outage.
     package static let fourth = ClusterVersion(4)
-    /// The version of release 0.6. Whatever 0.5 cannot read waits for it.
+    /// The version of release 0.6.
     package static let fifth = ClusterVersion(5)
+    /// The version of release 0.7. Whatever 0.6 cannot read waits for it.
+    package static let sixth = ClusterVersion(6)
     /// The newest version that this program supports.
-    package static let newest = fifth
+    package static let newest = sixth
 
     /// Each cluster version has one peer protocol version, this much higher.
     private static let peerProtocolOffset: UInt16 = 13
