@@ -15,7 +15,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 SIZES = (1, 3)
 # The archive of three nodes with `SETTINGS`, and with a users, a tokens and a gateways file.
 CONFIGURED = "configured-cluster"
-# Every setting that the cluster log holds, and none at its default.
+# The settings that the cluster log holds from cluster version 2 on, and none at its default.
 SETTINGS = ("--replicas", "2", "--partition", "available", "--fence-delay", "2500ms", "--cas-bits", "32")
 PASSWORD = "a password for tests"
 ROLES = ("read", "operate", "admin")

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""Records the interfaces, settings, data directories, saved stores and a disk tier of a release: record.py NAME.
+"""Records the interfaces and settings of a release, and every kind of file that it stores: record.py NAME.
 
-Add the release to ops/build-release, and run this once. Never record a release again to make a test pass.
+Add the release to ops/build-release and to releases.py, and run this once.
+Never record a release again to make a test pass.
 """
 
 from __future__ import annotations
@@ -21,7 +22,10 @@ from released import (  # noqa: E402
     compressed_store,
     directories,
     disk_file,
+    init_directory,
     interfaces,
+    releases,
+    saved_cluster,
     saved_store,
     settings,
 )
@@ -40,7 +44,7 @@ def observe(program: str) -> set[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("release", help="the release's name, such as 0.5")
+    parser.add_argument("release", choices=releases.ALL, help="the release's name")
     release = parser.parse_args().release
     directory = interfaces.recording(release).parent
     if directory.exists():
@@ -57,7 +61,7 @@ def main() -> None:
         for count in directories.SIZES:
             directories.record(program, release, count)
         directories.record_configured(program, release)
-        for kind in (settings, saved_store, compressed_store, disk_file, bridge_state):
+        for kind in (settings, saved_store, compressed_store, disk_file, bridge_state, saved_cluster, init_directory):
             kind.record(program, release)
     except BaseException:
         shutil.rmtree(directory)

@@ -167,11 +167,15 @@ def fill(cluster: nodes.Cluster) -> list[Item]:
     with Client(node.client) as client:
         nodes.poll("short CAS values", time.monotonic() + 30, lambda: has_short_cas_values(client))
         expiries[""] |= write_every_kind(client, "", "cas32")
+    return read_items(node.client, expiries)
 
+
+def read_items(address: tuple[str, int], expiries: dict[str, dict[str, int]]) -> list[Item]:
+    """`expiries` has the results of `write_every_kind` by user."""
     items = []
-    for user in USERS:
-        with Client(node.client, user) as client:
-            for key, expiry in expiries[user].items():
+    for user, keys in expiries.items():
+        with Client(address, user) as client:
+            for key, expiry in keys.items():
                 # The first read of a stale item wins the right to recompute it. All later ones are alike.
                 client.read(key)
                 items.append(Item(user, key, *client.read(key), expiry))
@@ -198,5 +202,9 @@ def restore(release: str, cluster: nodes.Cluster, name: str = NAME) -> Recording
     """Gives the recorded directory to a single node with `MEMORY` that has not started."""
     directories.unpack(release, name, cluster)
     _use_users_file(cluster)
-    recorded = json.loads((cluster.directory / "recording.json").read_text())
+    return load(cluster.directory / "recording.json")
+
+
+def load(file: pathlib.Path) -> Recording:
+    recorded = json.loads(file.read_text())
     return Recording(recorded["stopped_at"], [Item(**item) for item in recorded["items"]])
