@@ -18,7 +18,6 @@ from harness.gateways import Gateway, add_key
 from harness.nodes import Cluster
 from harness.ports import text_of
 from test_tls import Authority, SecuredTalk
-from test_upgrade import RELEASE, RollingCluster, released_program
 from test_users import PASSWORD, Talk, Users, is_closed
 
 APPLY_ON_CHANGE = "# henge: apply on change\n"
@@ -363,20 +362,3 @@ class PendingTest(ChangedFiles):
         files[0].write_text("no key\n")
         self.assertEqual(cluster.run("reload", via="n1").returncode, 0)
         self.until("the broken file", lambda: "n1: cannot read the cluster key" in self.warnings(cluster))
-
-    @support.long
-    def test_a_reload_of_all_members_names_those_of_the_previous_release(self) -> None:
-        cluster = self.enterContext(RollingCluster(released_program(RELEASE), 2))
-        cluster.start_all()
-        cluster.wait_ready()
-        cluster.wait_settled()
-        cluster.stop("n2")
-        cluster.install("n2", support.henge)
-        cluster.start("n2")
-        cluster.wait_ready()
-        cluster.wait_settled()
-        for via, other in (("n1", "n2"), ("n2", "n1")):
-            command = [support.henge, "reload", "--all", "-n", cluster.socket(via)]
-            done = subprocess.run(command, capture_output=True, text=True)
-            self.assertEqual((done.returncode, done.stdout), (4, f"{via}: no setting has changed\n"))
-            self.assertIn(f"henge: {other}: n1 runs an older release", done.stderr)

@@ -15,10 +15,11 @@ import support
 from documents import TOP
 from harness import nodes, value_corpus
 from harness.memory_watch import MIB
+from released import directories
 from stored_items import BatchClient, Snapshot
 from support import reports
 from test_hot_restart import HotRestarts
-from test_upgrade import MixedTest
+from test_upgrade import NAMES, MixedTest, VersionTest
 
 MEMORY_BYTES = 16 * MIB
 # The last is stored in chunks.
@@ -158,19 +159,19 @@ class RollbackTest(MixedTest):
             restart("n1", program)
             self.assertEqual(items.held().keys() ^ before.keys(), set())
 
+
+class OldClusterVersionTest(VersionTest):
     @support.long
     def test_the_default_compresses_only_after_the_finalization_and_does_not_warn(self) -> None:
-        cluster = self.cluster(2, start=False, memory=str(MEMORY_BYTES))
-        items, names = Items(cluster), ("n1", "n2")
-        for name in names:
-            cluster.install(name, self.old)
-        self.start(*names)
-        for name in names:
-            self.hot_restart(name, self.new)
-        items.write(1.2)
-        self.assertEqual([cluster.metrics(name)[COMPRESSED] for name in names], [0, 0])
+        cluster = self.cluster(start=False, memory=str(MEMORY_BYTES))
+        # At cluster version 4.
+        directories.restore("0.5", cluster)
+        items = Items(cluster)
+        self.start(*NAMES)
+        items.write(1.8)
+        self.assertEqual([cluster.metrics(name)[COMPRESSED] for name in NAMES], [0, 0, 0])
         self.assertNotIn("compression", cluster.run("status", via="n1").stdout)
-        self.henge("upgrade", "finalize", program=self.new)
+        self.finalize()
         self.until("items are compressed", lambda: items.write(0.1) or cluster.metrics("n1")[COMPRESSED] > 0)
 
 

@@ -13,6 +13,7 @@ import support
 from harness import nodes
 from harness.nodes import Cluster, Node
 from support import ClusterTest
+from test_upgrade import NEWEST
 
 WAIT_SECONDS = 30.0
 HEADER = b"henge-log 1\n"
@@ -114,7 +115,7 @@ class FormatTest(ClusterTest):
         # A start that is not refused cuts off this torn record.
         (node.data / "cluster.log").write_bytes(log + b"torn")
         cases = [
-            ("node.json", b'{"format": 99}', "cluster version 99", "supports version 5"),
+            ("node.json", b'{"format": 99}', "cluster version 99", f"supports version {NEWEST}"),
             ("cluster.log", b"henge-log 7\n" + log[len(HEADER) :], "log version 7", "supports version 1"),
             ("cluster.log", with_record(HEADER, b"\x80" * 8), "newer log version at byte 12", "supports version 1"),
             ("cluster.log", with_snapshot_state(log, lambda s: b"\x63" + s[1:]), "snapshot version 99", "supports"),
@@ -171,7 +172,7 @@ class FormatTest(ClusterTest):
     def test_a_finalized_directory_lacks_a_key_that_older_programs_need_and_unknown_keys_are_skipped(self) -> None:
         cluster, node = self.stopped()
         before = identity(node)
-        self.assertEqual(before["format"], 5)
+        self.assertEqual(before["format"], NEWEST)
         self.assertNotIn("sawThree", before)
         hold = {"serial": 3, "version": 2}
         store_identity(node, before | {"addedLater": {"a": [1]}, "upgradeHold": hold})

@@ -2,34 +2,85 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import os
 import pathlib
 import shutil
+import ssl
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
+from unittest import mock
 
 import support
-from harness import clocks, disk, nodes
+from harness import clocks, disk, nodes, ports
 from harness.gateways import Gateway
 from recipes import ClockCluster
-from released import bridge_state, compressed_store, directories, disk_file, interfaces, saved_store, settings
+from released import (
+    bridge_state,
+    compressed_store,
+    directories,
+    disk_file,
+    init_directory,
+    interfaces,
+    releases,
+    saved_cluster,
+    saved_store,
+    settings,
+)
 from released.saved_store import Client, Recording
 from support import ClusterTest
 from test_disks import SmallDisks
-from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, RECORDED_VERSIONS, VersionTest
+from test_setup import Directories, applications, members
+from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, SHORT_DELAY, RollingCluster, VersionTest
+from test_users import Talk
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-RELEASES = ("0.1", "0.2", "0.3", "0.4", "0.5")
-# Names of 0.1 that have no successor. CHANGELOG.md must list each.
+# Released names that no longer exist. CHANGELOG.md must list each.
 RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
-# Settings whose default has changed since a release, each with its present default as `config print` shows it, for
-# example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
-CHANGED_DEFAULTS: dict[str, str] = {"cluster.reads": '"nearest"', "store.compression": '"auto"'}
+# Settings whose default has changed since the latest release, each with its present default as `config print` shows it,
+# for example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
+CHANGED_DEFAULTS: dict[str, str] = {}
+# Those that had changed by the latest release. CHANGELOG.md and docs/internals/older-releases.md must name each.
+EARLIER_CHANGED_DEFAULTS = {"cluster.reads": '"nearest"', "store.compression": '"auto"'}
+# OpenSSL's X509_V_FLAG_NO_CHECK_TIME, for which Python has no name.
+IGNORE_DATES = 0x200000
 
 
-class DataDirectoryTest(VersionTest):
+class RecordedItems(ClusterTest):
+    def assert_items(self, cluster: nodes.Cluster, recording: Recording, users: Collection[str] = ("", "shop")) -> int:
+        """Reads and then replaces every item. Returns their number. Exactly `users` must have some."""
+        node, started_at = cluster.node("n1"), recording.stopped_at + saved_store.DOWN_SECONDS
+        clients = {user: self.enterContext(Client(node.client, user)) for user in {i.user for i in recording.items}}
+        present = []
+        for item in recording.items:
+            client, label = clients[item.user], f"{item.key} of {item.user!r}"
+            if item.reply == "EN" or 0 < item.expiry < started_at:
+                self.assertEqual(client.read(item.key)[0], "EN", label)
+                continue
+            present.append(item)
+            self.assertEqual(client.read(item.key), (item.reply, item.digest), label)
+            before, remaining, after = client.time(), client.number(item.key, "t"), client.time()
+            # `stats` and `mg` may round the time differently.
+            expected = range(item.expiry - after - 1, item.expiry - before + 2) if item.expiry else [-1]
+            self.assertIn(remaining, expected, label)
+        support.reports.append(f"{len(present)} items, and {len(recording.items) - len(present)} that must stay absent")
+        self.assertEqual({item.user for item in present}, set(users))
+
+        # A client that read an item before the stop can replace it, once.
+        for item in present:
+            key, *binary = item.key.split()
+            unique = next(word[1:] for word in item.reply.split() if word.startswith("c"))
+            request = " ".join(["ms", key, "3", f"C{unique}", *binary])
+            self.assertEqual([clients[item.user].ask(request, b"new") for _ in range(2)], ["HD", "EX"], item.key)
+        return len(present)
+
+
+class RecordedCluster(VersionTest):
+    """Checks for a cluster that runs on recorded data directories."""
+
     def assert_opened(self, recording: directories.Recording) -> None:
         for node in self.nodes.nodes:
             status = self.nodes.status(node.name)
@@ -39,51 +90,6 @@ class DataDirectoryTest(VersionTest):
             if recording.cluster_id:
                 self.assertEqual(status["clusterId"], recording.cluster_id)
 
-    def assert_opens(self, release: str, count: int) -> None:
-        recording = directories.restore(release, self.cluster(count, start=False))
-        self.start(*NAMES[:count])
-        self.assert_opened(recording)
-        self.assert_all_there(self.nodes, *self.filled(self.nodes, 500))
-
-    def test_three_nodes_of_0_5_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("0.5", 3)
-
-    def test_three_nodes_of_0_4_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("0.4", 3)
-
-    def test_a_single_node_of_0_5_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("0.5", 1)
-
-    def test_a_single_node_of_0_4_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("0.4", 1)
-
-    def test_three_nodes_of_0_3_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("0.3", 3)
-
-    def test_a_single_node_of_0_3_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("0.3", 1)
-
-    def test_three_nodes_of_0_2_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("0.2", 3)
-
-    def test_a_single_node_of_0_2_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("0.2", 1)
-
-    def test_three_nodes_of_0_1_keep_their_ids_and_keys(self) -> None:
-        self.assert_opens("0.1", 3)
-
-    def test_a_single_node_of_0_1_keeps_its_id_and_keys(self) -> None:
-        self.assert_opens("0.1", 1)
-
-    def start_configured(self, release: str) -> directories.Recording:
-        """The nodes' own settings all differ from the recorded ones, so only the cluster log can supply those."""
-        recording = directories.restore(release, self.cluster(start=False), directories.CONFIGURED)
-        directories.use_access_files(self.nodes)
-        # They also differ from each other, or the cluster would adopt them.
-        self.nodes.configure("n2", fence_delay="1s")
-        self.start(*NAMES)
-        return recording
-
     def assert_recorded_settings(self) -> None:
         for node in self.nodes.nodes:
             status = self.nodes.status(node.name)
@@ -92,40 +98,7 @@ class DataDirectoryTest(VersionTest):
             with Client(node.client, "shop") as client:
                 self.assertTrue(saved_store.has_short_cas_values(client), node.name)
 
-    def test_the_cluster_settings_of_0_5_hold_before_and_after_finalization(self) -> None:
-        self.assert_settings_hold("0.5")
-
-    def test_the_cluster_settings_of_0_4_hold_before_and_after_finalization(self) -> None:
-        self.assert_settings_hold("0.4")
-
-    def test_the_cluster_settings_of_0_3_hold_before_and_after_finalization(self) -> None:
-        self.assert_settings_hold("0.3")
-
-    def assert_settings_hold(self, release: str) -> None:
-        recording = self.start_configured(release)
-        self.wait_at(RECORDED_VERSIONS[release])
-        self.assert_opened(recording)
-        self.assert_recorded_settings()
-        self.finalize()
-        self.assert_recorded_settings()
-        for name in NAMES:
-            self.stop(name)
-        self.start(*NAMES)
-        self.wait_at(NEWEST)
-        self.assert_opened(recording)
-        self.assert_recorded_settings()
-
-    def test_the_users_tokens_and_gateway_keys_of_0_5_keep_their_rights(self) -> None:
-        self.assert_rights_hold("0.5")
-
-    def test_the_users_tokens_and_gateway_keys_of_0_4_keep_their_rights(self) -> None:
-        self.assert_rights_hold("0.4")
-
-    def test_the_users_tokens_and_gateway_keys_of_0_3_keep_their_rights(self) -> None:
-        self.assert_rights_hold("0.3")
-
-    def assert_rights_hold(self, release: str) -> None:
-        self.start_configured(release)
+    def assert_rights_hold(self) -> None:
         node, directory = self.nodes.node("n1"), self.nodes.directory
         for user in ("shop", "blog"):
             with Client(node.client, user) as client:
@@ -151,34 +124,134 @@ class DataDirectoryTest(VersionTest):
         self.assertEqual(codes, {"read": [0, 4, 4], "operate": [0, 0, 4], "admin": [0, 0, 0]})
 
 
-class RecordedStoreTest(ClusterTest):
+class DataDirectoryTest(RecordedCluster):
+    def assert_opens(self, release: str, count: int) -> None:
+        recording = directories.restore(release, self.cluster(count, start=False))
+        self.start(*NAMES[:count])
+        self.assert_opened(recording)
+        self.assert_all_there(self.nodes, *self.filled(self.nodes, 500))
+
+    @releases.each(releases.ALL)
+    def test_three_nodes_of_a_release_keep_their_ids_and_keys(self, release: str) -> None:
+        self.assert_opens(release, 3)
+
+    @releases.each(releases.ALL)
+    def test_a_single_node_of_a_release_keeps_its_id_and_keys(self, release: str) -> None:
+        self.assert_opens(release, 1)
+
+    def start_configured(self, release: str) -> directories.Recording:
+        """The nodes' own settings all differ from the recorded ones, so only the cluster log can supply those."""
+        recording = directories.restore(release, self.cluster(start=False), directories.CONFIGURED)
+        directories.use_access_files(self.nodes)
+        # They also differ from each other, or the cluster would adopt them.
+        self.nodes.configure("n2", fence_delay="1s")
+        self.start(*NAMES)
+        return recording
+
+    @releases.each(releases.since("0.3"))
+    def test_the_cluster_settings_of_a_release_hold_before_and_after_finalization(self, release: str) -> None:
+        recording = self.start_configured(release)
+        self.wait_at(releases.CLUSTER_VERSIONS[release])
+        self.assert_opened(recording)
+        self.assert_recorded_settings()
+        self.finalize()
+        self.assert_recorded_settings()
+        for name in NAMES:
+            self.stop(name)
+        self.start(*NAMES)
+        self.wait_at(NEWEST)
+        self.assert_opened(recording)
+        self.assert_recorded_settings()
+
+    @releases.each(releases.since("0.3"))
+    def test_the_users_tokens_and_gateway_keys_of_a_release_keep_their_rights(self, release: str) -> None:
+        self.start_configured(release)
+        self.assert_rights_hold()
+
+
+class RollingClockCluster(ClockCluster, RollingCluster):
+    pass
+
+
+class SavedClusterTest(RecordedCluster, RecordedItems):
+    def make(self, count: int, **options) -> RollingCluster:
+        self.nodes = RollingClockCluster(support.henge, count, **options)
+        return self.nodes
+
+    def start_saved(self, release: str, name: str, snapshot_release: str) -> None:
+        """The snapshots must have the cluster version of `snapshot_release`."""
+        cluster = self.cluster(start=False, memory=saved_store.MEMORY)
+        self.recording, self.items = saved_cluster.restore(release, cluster, name)
+        for number, node in enumerate(cluster.nodes, 1):
+            self.assertEqual(saved_cluster.snapshot_version(node), releases.CLUSTER_VERSIONS[snapshot_release])
+            cluster.clocks[node.name].offset = self.items.stopped_at + saved_store.DOWN_SECONDS - time.time()
+            # The nodes' own settings differ from each other, so only the cluster log can supply those in use.
+            delay = {"finalize_delay": SHORT_DELAY} if name == saved_cluster.HELD else {}
+            cluster.configure(node.name, fence_delay=f"{number}s", **delay)
+        self.start(*NAMES)
+        for node in cluster.nodes:
+            self.assertIn("loaded the saved store", node.log.read_text())
+
+    def assert_settings_of(self, version: int) -> None:
+        self.assert_opened(self.recording)
+        self.assert_recorded_settings()
+        expected = saved_cluster.CACHE_ASIDE | ({"noWaitPrefixes": ["page:part:"]} if version >= 5 else {})
+        for node in self.nodes.nodes:
+            found = self.nodes.status(node.name)["cacheAside"]
+            self.assertEqual({key: found[key] for key in expected}, expected, node.name)
+            self.assertEqual(saved_cluster.RESERVED in self.nodes.metrics(node.name), version >= 5, node.name)
+            if version >= 5:
+                # Only the node's log shows these two.
+                *_, adopted = (line for line in node.log.read_text().splitlines() if " after-outage=" in line)
+                self.assertLessEqual({"after-outage=keep", "sessions.prefixes=login:"}, set(adopted.split()))
+
+    def assert_whole_through_finalization(self, version: int) -> None:
+        self.wait_at(version)
+        self.assert_settings_of(version)
+        self.assert_rights_hold()
+        self.finalize()
+        self.assert_settings_of(version)
+        self.assert_items(self.nodes, self.items, ("shop", "blog"))
+
+    @releases.each(releases.since("0.6"))
+    def test_a_held_cluster_of_a_release_stays_held_and_opens_whole(self, release: str) -> None:
+        previous = releases.before(release)
+        self.start_saved(release, saved_cluster.HELD, previous)
+        self.wait_at(releases.CLUSTER_VERSIONS[previous])
+        self.wait_held(True)
+        self.assert_not_finalizing(releases.CLUSTER_VERSIONS[previous])
+        self.assert_whole_through_finalization(releases.CLUSTER_VERSIONS[previous])
+
+    @releases.each(releases.since("0.6"))
+    def test_a_cluster_of_a_release_that_was_finalized_after_its_snapshot_opens_whole(self, release: str) -> None:
+        self.start_saved(release, saved_cluster.FINALIZED, releases.before(release))
+        self.assert_whole_through_finalization(releases.CLUSTER_VERSIONS[release])
+
+    @releases.each(releases.since("0.6"))
+    def test_a_cluster_of_a_release_with_every_setting_in_its_snapshot_opens_whole(self, release: str) -> None:
+        self.start_saved(release, saved_cluster.COMPACTED, release)
+        self.assert_whole_through_finalization(releases.CLUSTER_VERSIONS[release])
+
+
+class RecordedStoreTest(RecordedItems):
     def make(self, count: int, **options) -> nodes.Cluster:
         return ClockCluster(support.henge, count, **options)
 
-    def test_the_saved_store_of_0_5_loads_with_every_item(self) -> None:
-        self.assert_items(*self.start_recorded("0.5", saved_store.restore))
+    @releases.each(releases.since("0.3"))
+    def test_the_saved_store_of_a_release_loads_with_every_item(self, release: str) -> None:
+        self.assert_items(*self.start_recorded(release, saved_store.restore))
 
-    def test_the_saved_store_of_0_4_loads_with_every_item(self) -> None:
-        self.assert_items(*self.start_recorded("0.4", saved_store.restore))
-
-    def test_the_saved_store_of_0_3_loads_with_every_item(self) -> None:
-        self.assert_items(*self.start_recorded("0.3", saved_store.restore))
-
-    def test_the_compressed_store_of_0_5_loads_with_every_item(self) -> None:
-        cluster, recording = self.start_recorded("0.5", compressed_store.restore)
+    @releases.each(releases.since("0.5"))
+    def test_the_compressed_store_of_a_release_loads_with_every_item(self, release: str) -> None:
+        cluster, recording = self.start_recorded(release, compressed_store.restore)
         support.await_metric(
             lambda: cluster.metrics("n1")[compressed_store.ITEMS], lambda count: count > compressed_store.RECORD_COUNT
         )
         self.assertGreater(cluster.metrics("n1")[compressed_store.DICTIONARIES], 0)
         self.assert_items(cluster, recording)
 
-    def test_the_disk_tier_of_0_5_opens_with_every_item(self) -> None:
-        self.assert_disk_opens("0.5")
-
-    def test_the_disk_tier_of_0_4_opens_with_every_item(self) -> None:
-        self.assert_disk_opens("0.4")
-
-    def assert_disk_opens(self, release: str) -> None:
+    @releases.each(releases.since("0.4"))
+    def test_the_disk_tier_of_a_release_opens_with_every_item(self, release: str) -> None:
         cluster, recording = self.start_recorded(release, disk_file.restore)
         count = self.assert_items(cluster, recording)
         support.await_metric(lambda: disk.cluster_total(cluster, disk.HITS), lambda hits: hits >= count)
@@ -193,33 +266,6 @@ class RecordedStoreTest(ClusterTest):
         cluster.wait_settled(timeout=PATIENCE_SECONDS)
         self.assertIn("loaded the saved store", node.log.read_text())
         return cluster, recording
-
-    def assert_items(self, cluster: nodes.Cluster, recording: Recording) -> int:
-        """Reads and then replaces every item. Returns their number."""
-        node, started_at = cluster.node("n1"), recording.stopped_at + saved_store.DOWN_SECONDS
-        clients = {user: self.enterContext(Client(node.client, user)) for user in saved_store.USERS}
-        present = []
-        for item in recording.items:
-            client, label = clients[item.user], f"{item.key} of {item.user!r}"
-            if item.reply == "EN" or 0 < item.expiry < started_at:
-                self.assertEqual(client.read(item.key)[0], "EN", label)
-                continue
-            present.append(item)
-            self.assertEqual(client.read(item.key), (item.reply, item.digest), label)
-            before, remaining, after = client.time(), client.number(item.key, "t"), client.time()
-            # `stats` and `mg` may round the time differently.
-            expected = range(item.expiry - after - 1, item.expiry - before + 2) if item.expiry else [-1]
-            self.assertIn(remaining, expected, label)
-        support.reports.append(f"{len(present)} items, and {len(recording.items) - len(present)} that must stay absent")
-        self.assertEqual({item.user for item in present}, {"", "shop"})
-
-        # A client that read an item before the stop can replace it, once.
-        for item in present:
-            key, *binary = item.key.split()
-            unique = next(word[1:] for word in item.reply.split() if word.startswith("c"))
-            request = " ".join(["ms", key, "3", f"C{unique}", *binary])
-            self.assertEqual([clients[item.user].ask(request, b"new") for _ in range(2)], ["HD", "EX"], item.key)
-        return len(present)
 
 
 class FullVolume(SmallDisks):
@@ -246,17 +292,87 @@ class RecordedStoreOnFullVolumeTest(RecordedStoreTest):
 
 
 class BridgeStateTest(ClusterTest):
-    def test_a_bridge_continues_the_migration_of_0_5(self) -> None:
+    @releases.each(releases.since("0.5"))
+    def test_a_bridge_continues_the_migration_of_a_release(self, release: str) -> None:
         with bridge_state.running(support.henge) as bridge:
-            bridge_state.restore("0.5", bridge)
+            bridge_state.restore(release, bridge)
             self.assertEqual(bridge.status()["phase"], bridge_state.PHASE)
+
+
+class InitDirectoryTest(Directories):
+    """Every `henge` process runs at the time of the recording, when its certificates are valid."""
+
+    def restore(self, release: str) -> None:
+        recording = init_directory.restore(release, self.top)
+        self.nodes = self.enterContext(ClockCluster(support.henge, 1, memory="32M"))
+        self.nodes.clocks["n1"].offset = recording.made_at + saved_store.DOWN_SECONDS - time.time()
+        self.launcher = self.nodes.clocks["n1"].launcher()
+
+    def secret(self, name: str) -> str:
+        return (self.source / name).read_text().strip()
+
+    def log_in(self, address: tuple[str, int], application: str, authority: str) -> Talk:
+        talk = nodes.poll("the TLS port", time.monotonic() + PATIENCE_SECONDS, lambda: Talk(address))
+        self.addCleanup(talk.close)
+        context = ssl.create_default_context(cadata=authority)
+        context.verify_flags |= IGNORE_DATES
+        talk.socket = context.wrap_socket(talk.socket, server_hostname=init_directory.HOST)
+        self.assertEqual(talk.log_in(application, self.secret(f"apps/{application}/password")), "STORED")
+        return talk
+
+    def assert_serves(self, names: Collection[str], authority: str) -> None:
+        """Runs the node and the gateways that are installed in `self.host`, on other ports."""
+        node, secured = self.nodes.node("n1"), (nodes.HOST, ports.free(1)[0])
+        node.arguments = ("--config", str(self.host / "henge.toml"), "--listen-tls", ports.text_of(secured))
+        self.nodes.start("n1")
+        for name in names:
+            direct, (own,) = self.log_in(secured, name, authority), ports.free(1)
+            arguments = ("--config", str(self.host / f"gateway-{name}.toml"), "--listen", f"{name}={own}")
+            with (
+                Gateway(self.nodes, name, arguments=arguments, launcher=self.launcher),
+                contextlib.closing(Talk((nodes.HOST, own))) as talk,
+            ):
+                self.assertEqual((talk.get("owner"), talk.set("owner", name)), (None, "STORED"))
+            self.assertEqual(direct.get("owner"), name)
+        status = ("status", "-o", "json", "-n", f"https://{node.admin_address}", "--ca", self.source / "ca.pem")
+        with mock.patch.dict(os.environ, HENGE_TOKEN=self.secret("admin.token")):
+            cluster = json.loads(self.henge(*status))["cluster"]
+        self.assertEqual(cluster, json.loads(self.secret("cluster.json"))["name"])
+
+    @releases.each(releases.since("0.6"))
+    def test_the_bundles_of_a_release_install_and_serve(self, release: str) -> None:
+        self.restore(release)
+        for name in ("node", *init_directory.APPLICATIONS):
+            self.install(f"{name}.bundle")
+        self.assert_serves(init_directory.APPLICATIONS, self.secret("ca.pem"))
+
+    @releases.each(releases.since("0.6"))
+    def test_init_and_setup_continue_in_the_directories_of_a_release(self, release: str) -> None:
+        self.restore(release)
+        self.host, authority = self.top / init_directory.INSTALLED, self.secret("ca.pem")
+        secrets = ["cluster.key", "ca.key", "admin.token", "tokens"]
+        secrets += [f"apps/{app}/{file}" for app in init_directory.APPLICATIONS for file in ("password", "gateway.key")]
+        before, certificate = list(map(self.secret, secrets)), self.secret("node.pem")
+
+        printed = applications(self.henge("init", "--app", "forum", "--renew"))
+        self.assertEqual(list(map(self.secret, secrets)), before)
+        self.assertNotEqual(members(self.source / "node.bundle")["node.pem"].decode().strip(), certificate)
+        # The removed application had the port 11225.
+        gateways = {"shop": "127.0.0.1:11221", "blog": "127.0.0.1:11223", "forum": "127.0.0.1:11227"}
+        self.assertEqual({name: each["gateway"] for name, each in printed.items()}, gateways)
+        # Without the release's record of what it wrote, `setup` would refuse to replace the files.
+        for name in ("node", *printed):
+            self.install(f"{name}.bundle")
+        self.assert_serves(printed, authority)
 
 
 class SettingsTest(ClusterTest):
     """Each released setting keeps its default, and takes the same value from its flag, variable and key."""
 
     maxDiff = None
-    release = "0.5"
+    release = releases.LATEST
+    # The defaults that had changed by the latest release.
+    changed_earlier: Mapping[str, str] = {}
 
     def setUp(self) -> None:
         self.released = settings.recorded(self.release)
@@ -264,11 +380,16 @@ class SettingsTest(ClusterTest):
 
     def test_defaults(self) -> None:
         found = settings.printed(support.henge)
-        expected = {key: (value, "default") for key, value in (self.defaults | CHANGED_DEFAULTS).items()}
+        defaults = {**self.defaults, **self.changed_earlier, **CHANGED_DEFAULTS}
+        expected = {key: (value, "default") for key, value in defaults.items()}
         self.assertEqual({key: found.get(key) for key in expected}, expected)
-        for page in ("CHANGELOG.md", "docs/upgrading.md"):
+        for page, keys in (
+            ("CHANGELOG.md", [*CHANGED_DEFAULTS, *self.changed_earlier]),
+            ("docs/upgrading.md", CHANGED_DEFAULTS),
+            ("docs/internals/older-releases.md", self.changed_earlier),
+        ):
             text = (ROOT / page).read_text()
-            self.assertEqual([key for key in CHANGED_DEFAULTS if f"`{key}`" not in text], [], page)
+            self.assertEqual([key for key in keys if f"`{key}`" not in text], [], page)
 
     def test_a_released_default_can_be_set_explicitly(self) -> None:
         self.assert_read_from_file(self.defaults)
@@ -304,16 +425,20 @@ class SettingsTest(ClusterTest):
         self.assertEqual({key: found[key][0] for key in expected}, expected)
 
 
-class OlderSettingsTest(SettingsTest):
-    release = "0.4"
+class SettingsOfRelease05Test(SettingsTest):
+    release, changed_earlier = "0.5", EARLIER_CHANGED_DEFAULTS
+
+
+class SettingsOfRelease04Test(SettingsTest):
+    release, changed_earlier = "0.4", EARLIER_CHANGED_DEFAULTS
 
 
 class InterfaceTest(ClusterTest):
     maxDiff = None
 
     def test_every_released_name_still_exists(self) -> None:
-        first = {line for line in interfaces.recorded(RELEASES[0]) if not RETIRED.intersection(line.split())}
-        missing = first.union(*map(interfaces.recorded, RELEASES[1:]))
+        names = set().union(*map(interfaces.recorded, releases.ALL))
+        missing = {line for line in names if not RETIRED.intersection(line.split())}
         support.reports.append(f"{len(missing):,} names")
         missing -= interfaces.of_program(support.henge) | interfaces.of_source(lambda path: (ROOT / path).read_text())
         with interfaces.running(support.henge) as (cluster, gateway):

@@ -7,7 +7,7 @@ import re
 import support
 from harness.gateways import add_key
 from released import directories, interfaces
-from test_upgrade import NAMES, RELEASE, RollingTest, released_program
+from test_upgrade import NAMES, RollingTest, released_program
 from test_users import Talk
 
 DIFFERENT = {
@@ -49,7 +49,6 @@ class ClusterSettingsTest(RollingTest):
         directories.restore("0.4", cluster)
         key = add_key(support.henge, cluster.directory / "gateways", "web")
         new = ("--cache-aside-hold-off", "2s", "--cache-aside-observe", "*", "--cache-aside-except", "lock:")
-        cluster.install("n1", released_program(RELEASE))
         for node in cluster.nodes:
             node.arguments += ("--gateways-file", str(cluster.directory / "gateways"))
         for node in cluster.nodes[1:]:
@@ -59,7 +58,7 @@ class ClusterSettingsTest(RollingTest):
         for name in NAMES:
             self.assertNotRegex(self.shown("status", name), "differ|is configured with")
         cluster.node("n1").arguments += new
-        self.restart("n1", support.henge)
+        self.restart("n1")
         self.henge("upgrade", "finalize", "--yes")
         for node in cluster.nodes:
             self.until("the hold-off", lambda log=node.log: "cache-aside.hold-off=2000ms" in log.read_text())

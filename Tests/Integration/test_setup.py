@@ -21,6 +21,7 @@ import tarfile
 import tempfile
 import time
 import tomllib
+from collections.abc import Sequence
 
 import support
 from harness import nodes, ports
@@ -67,13 +68,16 @@ def snapshot(directory: pathlib.Path) -> dict[str, tuple[bytes, int, int]]:
 
 
 class Directories(ClusterTest):
+    # What each `henge` command is preceded by.
+    launcher: Sequence[str] = ()
+
     def setUp(self) -> None:
         self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-setup-")))
         self.source, self.host = self.top / "henge-cluster", self.top / "host"
 
     def henge(self, *arguments: object, code: int = 0) -> str:
         """All that it prints. No mode may depend on the umask."""
-        command = [support.henge, *map(str, arguments)]
+        command = [*self.launcher, support.henge, *map(str, arguments)]
         done = subprocess.run(command, input="", capture_output=True, text=True, timeout=180, umask=0, cwd=self.top)
         self.assertEqual(done.returncode, code, f"{arguments}: {done.stdout}{done.stderr}")
         return done.stdout + done.stderr

@@ -1,4 +1,4 @@
-"""The stores of releases 0.3 and 0.5 open whole in the present program, and what a rollback keeps."""
+"""The stores of releases 0.3 and 0.6 open whole in the present program, and what a rollback keeps."""
 
 from __future__ import annotations
 

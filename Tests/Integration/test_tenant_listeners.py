@@ -270,8 +270,10 @@ class TenantListenerTest(TenantListeners):
         tenant = self.talk(shop)
         self.assertEqual((tenant.get("a"), tenant.set("a", "shop")), (None, "STORED"))
 
-        self.assertNotEqual(restart_into(released_program(RELEASE), [plain[0], f"shop={shop[1]}"]).returncode, 0)
-        self.assertEqual(tenant.get("a"), "shop")
+        for program in (released_program(RELEASE), cluster.henge):
+            done = restart_into(program, [plain[0], f"shop={shop[1]}"])
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertEqual(tenant.get("a"), "shop")
         done = restart_into(released_program(RELEASE), plain)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertTrue(is_closed(tenant.socket, 30))

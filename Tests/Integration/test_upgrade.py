@@ -12,25 +12,23 @@ import socket
 import struct
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from unittest import mock
 
 import support
 from harness import clients, load, nodes
 from harness.checker import Checker
 from harness.gateways import Gateway, add_key
-from released import directories
+from released import directories, releases
 from support import ClusterTest
 from test_users import PASSWORD, Talk, edit
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The previous release, the newest cluster version that it supports, and that of the present program.
-RELEASE, PREVIOUS, NEWEST = "0.5", 4, 5
-# The cluster version of each release's recorded data directories.
-RECORDED_VERSIONS = {"0.2": 1, "0.3": 2, "0.4": 3, "0.5": 4}
+RELEASE, PREVIOUS, NEWEST = releases.LATEST, releases.CLUSTER_VERSIONS[releases.LATEST], 6
 NAMES = ["n1", "n2", "n3"]
 # The peer protocol that gossip advertises at each cluster version.
-PROTOCOLS = {1: 14, 2: 15, 3: 16, 4: 17, 5: 18}
+PROTOCOLS = {1: 14, 2: 15, 3: 16, 4: 17, 5: 18, 6: 19}
 SHORT_DELAY = "1s"
 # A cluster that keeps its version for this long, with the short delay, is not about to finalize.
 BLOCKED_SECONDS = 3.0
@@ -65,12 +63,12 @@ class RollingCluster(nodes.Cluster):
     def installed(self, name: str) -> str:
         return str(self.program_file(name).readlink())
 
-    def gateway(self, program: str, *arguments: str) -> Gateway:
-        """The gateway g1, with a program file of its own. It has not started."""
-        self.install("g1", program)
+    def gateway(self, program: str, *arguments: str, name: str = "g1") -> Gateway:
+        """A gateway with a program file of its own. It has not started."""
+        self.install(name, program)
         host = copy.copy(self)
-        host.henge = str(self.program_file("g1"))
-        return Gateway(host, "g1", arguments=arguments, seeds=self.nodes[0].seeds)
+        host.henge = str(self.program_file(name))
+        return Gateway(host, name, arguments=arguments, seeds=self.nodes[0].seeds)
 
     def configure(self, name: str, **settings: object) -> None:
         """Replaces the section [cluster] of a node's settings file."""
@@ -132,10 +130,10 @@ class RollingTest(ClusterTest):
 
     @contextlib.contextmanager
     def verified_load(
-        self, count: int, library: str = "pymemcache", gateway: Gateway | None = None
+        self, count: int, library: str = "pymemcache", gateways: Iterable[Gateway] = ()
     ) -> Iterator[load.Load]:
-        """Keeps n1 to n3 and the gateway under load. No request may miss or fail, and every item must remain."""
-        addresses = self.addresses(self.nodes, *NAMES) | ({gateway.name: gateway.client} if gateway else {})
+        """Keeps n1 to n3 and the gateways under load. No request may miss or fail, and every item must remain."""
+        addresses = self.addresses(self.nodes, *NAMES) | {gateway.name: gateway.client for gateway in gateways}
         keys = [f"key:{index}" for index in range(count)]
         checker = Checker(keys)
         load.fill(checker, addresses, keys, seed=support.seed, library=library)
@@ -213,10 +211,10 @@ class NewClusterTest(VersionTest):
         self.cluster()
         self.wait_finalized()
 
-    def test_a_node_greets_gateways_of_0_3_to_0_5_with_a_protocol_that_they_speak(self) -> None:
+    def test_a_node_greets_gateways_of_0_3_to_0_6_with_a_protocol_that_they_speak(self) -> None:
         node = self.cluster(1, arguments=("--cluster-name", "c")).node("n1")
         hello, gateway_lane, topology_worker = 1, 4, 255
-        for newest, worker in itertools.product((PROTOCOLS[2], PROTOCOLS[3], PROTOCOLS[4]), (0, topology_worker)):
+        for newest, worker in itertools.product(range(PROTOCOLS[2], PROTOCOLS[NEWEST]), (0, topology_worker)):
             # The layout is in docs/internals/formats.md.
             fields = struct.pack("<HHQQQBBQB", newest, 13, 1, newest, 1, gateway_lane, worker, 0, 0)
             frame = bytes([hello, len(fields)]) + fields + b"\x01c"
@@ -230,52 +228,16 @@ class NewClusterTest(VersionTest):
 class FinalizationTest(VersionTest):
     """The present program on the recorded data directories of a release."""
 
+    # The releases between the first with a cluster version and the latest.
+    BETWEEN = releases.since("0.3")[:-1]
+
     def start_recorded(self, release: str, count: int = 3) -> None:
         directories.restore(release, self.cluster(count, start=False))
         self.start(*NAMES[:count])
-        self.wait_at(RECORDED_VERSIONS[release])
+        self.wait_at(releases.CLUSTER_VERSIONS[release])
 
-    def test_an_upgrade_from_0_2_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
-        self.assert_waits_a_day("0.2")
-
-    def test_an_upgrade_from_0_5_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
-        self.assert_waits_a_day("0.5")
-
-    @support.long
-    def test_an_upgrade_from_0_4_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
-        self.assert_waits_a_day("0.4")
-
-    @support.long
-    def test_an_upgrade_from_0_3_waits_a_day_unless_it_is_finalized_and_loses_no_item(self) -> None:
-        self.assert_waits_a_day("0.3")
-
-    def test_from_0_2_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
-        self.assert_held_and_blocked("0.2")
-
-    def test_from_0_5_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
-        self.assert_held_and_blocked("0.5")
-
-    @support.long
-    def test_from_0_4_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
-        self.assert_held_and_blocked("0.4")
-
-    @support.long
-    def test_from_0_3_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(self) -> None:
-        self.assert_held_and_blocked("0.3")
-
-    def test_a_reloaded_delay_finalizes_a_single_node_of_0_2_for_good(self) -> None:
-        self.assert_finalized_by_reload("0.2")
-
-    def test_a_reloaded_delay_finalizes_a_single_node_of_0_3_for_good(self) -> None:
-        self.assert_finalized_by_reload("0.3")
-
-    def test_a_reloaded_delay_finalizes_a_single_node_of_0_5_for_good(self) -> None:
-        self.assert_finalized_by_reload("0.5")
-
-    def test_a_reloaded_delay_finalizes_a_single_node_of_0_4_for_good(self) -> None:
-        self.assert_finalized_by_reload("0.4")
-
-    def assert_waits_a_day(self, release: str) -> None:
+    @releases.each(releases.since("0.2"), long=BETWEEN)
+    def test_an_upgrade_from_a_release_waits_a_day_unless_it_is_finalized_and_loses_no_item(self, release: str) -> None:
         began = time.monotonic()
         self.start_recorded(release)
         remaining = self.until("a countdown", lambda: self.upgrade()["finalizesInSeconds"])
@@ -286,7 +248,10 @@ class FinalizationTest(VersionTest):
         with self.verified_load(2_000):
             self.finalize(via="n2")
 
-    def assert_held_and_blocked(self, release: str) -> None:
+    @releases.each(releases.since("0.2"), long=BETWEEN)
+    def test_from_a_release_a_hold_survives_a_full_restart_and_a_member_that_is_down_blocks_finalization(
+        self, release: str
+    ) -> None:
         self.start_recorded(release)
         self.assertTrue(self.upgrade("hold", via="n2")["held"])
         self.wait_held(True)
@@ -295,17 +260,18 @@ class FinalizationTest(VersionTest):
             self.stop(name)
         self.start(*NAMES)
         self.wait_held(True)
-        self.assert_not_finalizing(RECORDED_VERSIONS[release])
+        self.assert_not_finalizing(releases.CLUSTER_VERSIONS[release])
 
         self.stop("n3")
         self.upgrade("resume")
         self.wait_held(False)
-        self.assert_blocked_by("n3", RECORDED_VERSIONS[release])
+        self.assert_blocked_by("n3", releases.CLUSTER_VERSIONS[release])
         # n3 returns with the hold that it stored. The later resume wins.
         self.start("n3")
         self.wait_finalized()
 
-    def assert_finalized_by_reload(self, release: str) -> None:
+    @releases.each(releases.since("0.2"))
+    def test_a_reloaded_delay_finalizes_a_single_node_of_a_release_for_good(self, release: str) -> None:
         self.start_recorded(release, 1)
         self.reload("n1", finalize_delay=SHORT_DELAY)
         self.wait_finalized()
@@ -392,15 +358,21 @@ class ReleasedProgramTest(MixedTest):
 
     @contextlib.contextmanager
     def serving(self, count: int, gateway_release: str = RELEASE) -> Iterator[None]:
-        """Starts the nodes and a released gateway. Each gets verified load, and one idle connection."""
+        """Starts the nodes, the released gateway g1, and g2 with the present program.
+
+        Each gets verified load, and one idle connection.
+        """
         self.start(*NAMES)
         ids = {name: self.identity(name)["id"] for name in NAMES}
-        self.gateway = self.enterContext(self.nodes.gateway(released_program(gateway_release), *self.gateway_arguments))
+        self.gateways = {
+            name: self.enterContext(self.nodes.gateway(program, *self.gateway_arguments, name=name))
+            for name, program in (("g1", released_program(gateway_release)), ("g2", self.new))
+        }
         self.idle = {
             server.name: self.enterContext(contextlib.closing(Talk(server.client, ("shop", PASSWORD))))
-            for server in (*map(self.nodes.node, NAMES), self.gateway)
+            for server in (*map(self.nodes.node, NAMES), *self.gateways.values())
         }
-        with self.verified_load(count, LoggedIn.library, self.gateway) as self.load:
+        with self.verified_load(count, LoggedIn.library, self.gateways.values()) as self.load:
             # The load's connections that the test itself has closed, by stopping a node.
             self.closed = 0
             yield
@@ -431,13 +403,13 @@ class ReleasedProgramTest(MixedTest):
         self.closed = self.load.counts.moved
 
     def roll(self, program: str, version: int, *names: str) -> None:
-        """Within `serving`: hot restarts of nodes and the gateway, which leave the cluster at `version`."""
+        """Within `serving`: hot restarts of nodes and gateways, which leave the cluster at `version`."""
         for name in names:
-            if name == self.gateway.name:
+            if gateway := self.gateways.get(name):
                 self.nodes.install(name, program)
-                self.gateway.run("restart")
-                self.assert_runs(self.gateway.pid, program)
-                self.gateway.wait_ready(PATIENCE_SECONDS)
+                gateway.run("restart")
+                self.assert_runs(gateway.pid, program)
+                gateway.wait_ready(PATIENCE_SECONDS)
             else:
                 self.hot_restart(name, program)
             self.load.progress(2_000, PATIENCE_SECONDS)
@@ -457,13 +429,13 @@ class ReleasedProgramTest(MixedTest):
     def test_a_cluster_rolls_forward_back_and_forward_under_load_and_then_refuses_the_release(self) -> None:
         self.prepare(*NAMES)
         with self.serving(20_000):
-            # In this order, each program's gateway runs in front of nodes that all have the other program.
+            # A gateway of each program runs during every restart of a node. In between, the two swap their programs.
             self.roll(self.new, PREVIOUS, "n1", "n2", "n3", "g1")
-            self.roll(self.old, PREVIOUS, "n2", "n1", "n3", "g1")
+            self.roll(self.old, PREVIOUS, "g2", "n2", "n1", "n3")
 
             for name in NAMES:
                 self.reload(name, finalize_delay=SHORT_DELAY)
-            self.roll(self.new, PREVIOUS, "n1", "g1", "n2")
+            self.roll(self.new, PREVIOUS, "n1", "n2")
             self.assert_blocked_by("n3", PREVIOUS)
             self.upgrade("hold")
             self.wait_held(True)
@@ -476,6 +448,8 @@ class ReleasedProgramTest(MixedTest):
             self.finalize()
             self.load.progress(2_000, PATIENCE_SECONDS)
             self.assert_release_is_refused()
+            # The release's gateway has connected to a restarted node of the finalized cluster, and upgrades last.
+            self.roll(self.new, NEWEST, "g2")
 
     def assert_release_is_refused(self) -> None:
         for name in NAMES:
@@ -497,44 +471,6 @@ class ReleasedProgramTest(MixedTest):
             self.assertEqual([name for name, before in files.items() if (data / name).read_bytes() != before], [])
 
     @support.long
-    def test_a_cluster_of_the_release_at_version_1_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
-        self.assert_rolls_while_held("0.2")
-
-    @support.long
-    def test_a_cluster_of_the_release_at_version_2_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
-        self.assert_rolls_while_held("0.3")
-
-    @support.long
-    def test_a_cluster_of_the_release_at_version_3_rolls_under_load_and_finalizes_to_the_newest(self) -> None:
-        self.assert_rolls_while_held("0.4")
-
-    def prepare_recorded(self, release: str) -> None:
-        """The previous release's program on the data directories of an earlier one."""
-        directories.restore(release, self.cluster(start=False))
-        self.add_access_files()
-        for name in NAMES:
-            self.nodes.install(name, self.old)
-
-    def assert_rolls_while_held(self, release: str) -> None:
-        version = RECORDED_VERSIONS[release]
-        self.prepare_recorded(release)
-        with self.serving(5_000):
-            self.henge("upgrade", "hold", program=self.old)
-            self.until("the hold", lambda: all(self.upgrade(via=name)["held"] for name in NAMES))
-            for name in NAMES:
-                self.reload(name, finalize_delay=SHORT_DELAY)
-            self.assert_both_programs_work_at(version)
-            self.roll(self.new, version, "n1", "n2")
-            # The release still reads what the present program has stored at this version.
-            self.roll(self.old, version, "n1")
-            self.roll(self.new, version, "n3", "n1")
-            self.assert_not_finalizing(version)
-            self.finalize()
-            # The release's gateway also connects to a node of the finalized cluster.
-            self.hot_restart("n2", self.new)
-            self.load.progress(2_000, PATIENCE_SECONDS)
-
-    @support.long
     def test_a_gateway_of_0_4_works_through_the_roll_and_the_finalization(self) -> None:
         self.prepare(*NAMES)
         with self.serving(5_000, gateway_release="0.4"):
@@ -542,13 +478,6 @@ class ReleasedProgramTest(MixedTest):
             self.finalize()
             # The gateway connects to a node of the finalized cluster, and then upgrades.
             self.roll(self.new, NEWEST, "n2", "g1")
-
-    @support.long
-    def test_a_gateway_of_0_3_works_through_the_roll_and_then_upgrades(self) -> None:
-        self.prepare_recorded("0.3")
-        with self.serving(5_000, gateway_release="0.3"):
-            self.roll(self.new, 2, *NAMES, "g1")
-            self.finalize()
 
     @support.long
     def test_the_release_is_refused_with_a_directory_from_before_finalization(self) -> None:
