@@ -141,7 +141,7 @@ spec:
             weight: 100
       containers:
         - name: henge
-          image: henge:0.6.0
+          image: henge:0.7.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
