@@ -8,9 +8,7 @@ import SliceTable
 
 extension ControlPlane {
     func send(_ request: ReadRequest, to slot: NodeSlot, _ turn: inout Turn) {
-        // Slots mean other nodes in another log.
-        guard !localLog.isBeingReplaced, request.branch == log.table.branches.branchID,
-            let number = peers.number(of: log.table.nodeGeneration(in: slot)), number != Self.own,
+        guard let number = peers.number(of: log.table.nodeGeneration(in: slot)), number != Self.own,
             peers[number].isControlConnected
         else { return }
         turn.send(.readRequest(request), to: number)

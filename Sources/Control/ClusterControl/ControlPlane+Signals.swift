@@ -8,10 +8,10 @@ import SliceTable
 
 extension ControlPlane {
     package mutating func receive(_ signal: ReplicationSignal, _ call: inout ControlCall) {
+        if let number = signal.logNumber, number != localLog.number { return }
         let now = call.now.instant
         switch signal {
-        case .proposes(let proposal, let slice, let logNumber):
-            guard logNumber == localLog.number else { return }
+        case .proposes(let proposal, let slice, _):
             if mayDefer(proposal, of: slice) {
                 let pace = log.pace
                 localLog.deferred.add(proposal, of: slice, pace, now: now)
@@ -30,10 +30,9 @@ extension ControlPlane {
             if localLog.isBeingReplaced { return }
             localLog.log.confirm(ReadConfirmation(owner: round.firstSlice, number: round.number))
         case .summary(let summary): note(summary)
-        case .readRequest(let request, let slot): send(request, to: slot, &call.turn)
-        case .readPermit(let permit, let peer): call.turn.send(.readPermit(permit), to: peer)
-        case .answer(let question, let slices, let logNumber):
-            if logNumber == localLog.number { receive(slices, for: question, &call) }
+        case .readRequest(let request, let slot, _): send(request, to: slot, &call.turn)
+        case .readPermit(let permit, let peer, _): call.turn.send(.readPermit(permit), to: peer)
+        case .answer(let question, let slices, _): receive(slices, for: question, &call)
         case .confirmed(let number): noteConfirmed(number, &call)
         case .checkpoint(let checkpoint): note(checkpoint, &call)
         }

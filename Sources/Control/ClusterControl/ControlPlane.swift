@@ -336,7 +336,7 @@ package struct ControlPlane: ~Copyable {
 
     /// - Parameter slices: those that have changed, in order; nil for all.
     mutating func sendTable(slices: [Int]?, _ call: inout ControlCall) {
-        call.send(.table(log.table, slices: slices, logNumber: localLog.number))
+        call.send(.table(log.table, slices: slices, logNumber: localLog.runningNumber))
         replication.noteTableSent()
     }
 

@@ -383,6 +383,7 @@ package final class World {
             for signal in signals {
                 tell(process) { $0.receive(signal, &$1) }
             }
+            noteSignals(signals, of: process)
         case .connection(let peer, let worker, let isUp):
             tell(process) { $0.connection(to: peer, lane: .data, worker: worker, isUp: isUp, &$1) }
         case .interruption(let peer):
@@ -611,6 +612,7 @@ package final class World {
             let count = process.node.directory.logDisk.apply(write)
             scheduleSync(.synced(process, count, number: number), of: process)
         case .replaceLog(let stored):
+            repeatSignals(of: process)
             let count = process.node.directory.logDisk.replace(by: stored)
             scheduleSync(.synced(process, count, number: Int?.none), of: process)
         case .beginGeneration:

@@ -21,6 +21,8 @@ struct LocalLog: ~Copyable {
     var log: ClusterLog
     /// Counts the logs that this node has had, so that writes of an earlier one can be ignored.
     private(set) var number = 0
+    /// The number of `log`, which is behind `number` during a replacement.
+    private(set) var runningNumber = 0
     /// The log that replaces the current one once it is on disk.
     private var replacement: Replacement?
     private var proposals: ProposalBook
@@ -123,6 +125,7 @@ struct LocalLog: ~Copyable {
         guard let new = replacement.take() else { preconditionFailure("log \(number) is not being replaced") }
         let silentVoters = log.silentVoters
         log = Self.log(nodeGeneration, new.stored, new.arrival, configuration, now, randomSeed)
+        runningNumber = number
         log.skipInquiry(of: silentVoters)
         proposals = ProposalBook(configuration)
         deferred = DeferredProposals()

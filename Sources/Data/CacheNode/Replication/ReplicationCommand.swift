@@ -130,10 +130,20 @@ package enum ReplicationSignal: Sendable {
     case wantsLease
     case summary(ShardSummary)
     /// To be sent on the control lane.
-    case readRequest(ReadRequest, to: NodeSlot)
-    case readPermit(ReadPermit, to: PeerNumber)
+    case readRequest(ReadRequest, to: NodeSlot, logNumber: Int)
+    case readPermit(ReadPermit, to: PeerNumber, logNumber: Int)
     case wantsReadRound(ReadRound)
     case answer(SliceQuestion, [Range<Int>], logNumber: Int)
     case confirmed(UInt64)
     case checkpoint(StoreCheckpoint)
+
+    /// The log whose slots and indices it refers to. They mean something else in any other log.
+    package var logNumber: Int? {
+        switch self {
+        case .proposes(_, _, let number), .readRequest(_, _, let number), .readPermit(_, _, let number),
+            .answer(_, _, let number):
+            number
+        case .late, .awaits, .silent, .wantsLease, .summary, .wantsReadRound, .confirmed, .checkpoint: nil
+        }
+    }
 }

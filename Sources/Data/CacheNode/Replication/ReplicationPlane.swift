@@ -23,8 +23,8 @@ package struct ReplicationPlane: ~Copyable {
     private let configuration: ReplicationConfiguration
     private var nodeGeneration: NodeGeneration
     private var ring: Topology
-    /// How far the shards have applied the log, and on which fork.
-    private var applied: (index: UInt64, branch: UInt64) = (0, 0)
+    /// How far the shards have applied the log, on which fork, and in which of this node's logs.
+    private var applied: (index: UInt64, branch: UInt64, logNumber: Int) = (0, 0, 0)
     /// See `ItemRepairer.branch`.
     private var repairBranch: UInt64? {
         didSet {
@@ -178,7 +178,7 @@ package struct ReplicationPlane: ~Copyable {
             shards.disk?.setLabel(nil)
             repairBranch = nil
         }
-        applied = (table.appliedIndex, table.branches.branchID)
+        applied = (table.appliedIndex, table.branches.branchID, logNumber)
         tableCount += 1
         let own = table.slot(of: nodeGeneration)
         hasSlot = own != nil
@@ -249,7 +249,7 @@ package struct ReplicationPlane: ~Copyable {
         guard hasSlot else { return }
         var request = ReadRequest(askedAt: askedAt, appliedIndex: applied.index, branch: applied.branch)
         request.milliseconds = UInt16(clamping: configuration.readMilliseconds)
-        turn.signals.append(.readRequest(request, to: primary))
+        turn.signals.append(.readRequest(request, to: primary, logNumber: applied.logNumber))
     }
 
     private func receive(_ request: ReadRequest, from peer: PeerNumber, in slot: NodeSlot, _ turn: inout Turn) {
@@ -263,7 +263,7 @@ package struct ReplicationPlane: ~Copyable {
             settled = min(settled, version)
         }
         let permit = ReadPermit(askedAt: askedAt, settledVersion: settled, unixMilliseconds: now.unixMilliseconds)
-        turn.signals.append(.readPermit(permit, to: peer))
+        turn.signals.append(.readPermit(permit, to: peer, logNumber: applied.logNumber))
     }
 
     // MARK: - Time

@@ -163,6 +163,8 @@ final class Process {
     /// See `KeptMemory.hashes`.
     var checkpointHashes: Set<UInt64> = []
     var hasHadLease = false
+    /// The latest of those that refer to its log.
+    var lastSignals: [ReplicationSignal] = []
     /// It has neither a predecessor's items nor a disk tier.
     var hasStartedEmpty = false
     /// When it last went on without a quorum, unless it has discarded that side since.
