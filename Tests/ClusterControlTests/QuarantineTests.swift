@@ -17,7 +17,7 @@ import Testing
     private func history(sharesPauses: Bool = false, _ delay: (UInt64) -> Delay) -> ProbeHistory {
         var history = ProbeHistory()
         var (now, number, paused): (UInt64, UInt64, UInt32) = (0, 0, 0)
-        while now < 6000, var echo = history.probe(number, needsFullSize: false, now: time(now)) {
+        while now < 6000, var echo = history.probe(number, now: time(now)) {
             now += delay(number).paused + delay(number).network
             paused += UInt32(delay(number).paused)
             echo.pausedMilliseconds = paused
@@ -51,11 +51,11 @@ import Testing
 
     @Test func `large packets count as lost only if a second connection stalls too`() {
         var history = ProbeHistory()
-        _ = history.probe(1, needsFullSize: false, now: time(0))
+        _ = history.probe(1, now: time(0))
         #expect(cause(history) == nil)
         history.noteConnectionChange(now: time(3000))
         #expect(cause(history) == nil)
-        let probe = history.probe(2, needsFullSize: false, now: time(3100))
+        let probe = history.probe(2, now: time(3100))
         #expect(probe?.isFullSize == true)
         #expect(cause(history) == .largePackets)
     }

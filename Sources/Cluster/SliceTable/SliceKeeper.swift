@@ -112,6 +112,8 @@ package struct SliceKeeper: Sendable {
         package var late: SlotList
         /// Replicas that are busy, not silent. Replies go on waiting for them as long as their streams work.
         package var progressing: SlotList
+        /// Replicas that stay even if they are late, because the fault may be this node's.
+        package var unconfirmed: SlotList
         /// Whether a reply has used up the brief wait for the nodes in `late`.
         package var hasWaited: Bool
         /// Up to here the node has applied the log.
@@ -130,6 +132,7 @@ package struct SliceKeeper: Sendable {
             isLate: Bool,
             late: SlotList = SlotList(),
             progressing: SlotList = SlotList(),
+            unconfirmed: SlotList = SlotList(),
             hasWaited: Bool = false,
             appliedIndex: UInt64,
             reachable: SlotList,
@@ -142,6 +145,7 @@ package struct SliceKeeper: Sendable {
             self.isLate = isLate
             self.late = late
             self.progressing = progressing
+            self.unconfirmed = unconfirmed
             self.hasWaited = hasWaited
             self.appliedIndex = appliedIndex
             self.reachable = reachable
@@ -280,7 +284,9 @@ package struct SliceKeeper: Sendable {
             followers[index].awaitedFrom = nil
             followers[index].isSlow = true
         }
-        if let late = awaited.first(where: isLate) { return propose(.drop, late, view, situation) }
+        if let late = awaited.first(where: { isLate($0) && !situation.unconfirmed.contains($0) }) {
+            return propose(.drop, late, view, situation)
+        }
         guard view.isPrimary else {
             guard let nextPrimary = view.row.primary, !situation.hasUnanswered, servingState.mayRelease(view),
                 acknowledgedPosition(view) == watermark.position
@@ -305,7 +311,10 @@ package struct SliceKeeper: Sendable {
             for replica in view.row.inSync where isLacking(replica) {
                 if let step = open(replica, situation) { return step }
             }
-            let late = view.row.inSync.first { isLacking($0) && (situation.isLate || situation.late.contains($0)) }
+            let late = view.row.inSync.first {
+                isLacking($0) && (situation.isLate || situation.late.contains($0))
+                    && !situation.unconfirmed.contains($0)
+            }
             return late.flatMap { propose(.drop, $0, view, situation) }
         }
         guard situation.hasLease else { return nil }

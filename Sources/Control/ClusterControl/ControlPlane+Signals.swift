@@ -15,11 +15,10 @@ extension ControlPlane {
             if mayDefer(proposal, of: slice) {
                 let pace = log.pace
                 localLog.deferred.add(proposal, of: slice, pace, now: now)
-            } else if proposal.kind == .drop {
-                proposeDrop(proposal, of: slice, &call)
             } else {
                 localLog.note(proposal, of: slice, now: now)
             }
+        case .awaits(let peer, let since): peers.health.removals.noteWait(for: peer, since: since, now: now)
         case .silent(let peer): suspect(peer, now: now)
         case .late(let peer):
             suspect(peer, now: now)

@@ -297,6 +297,8 @@ package struct ControlPlane: ~Copyable {
         if replication.noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
         let rules = itemRules
         if replication.note(rules) { call.send(.itemRules(rules)) }
+        let confirms = hasThreeVoters && configuration.rules.sickPrimariesKeepReplicas
+        if replication.note(confirmsRemovals: confirms) { call.send(.removalsNeedConfirmation(confirms)) }
         let mode = compression
         if replication.note(compression: mode) { call.send(.compression(mode)) }
         if log.table.profile != nil { profiles.advanceReservations(peers, configuration.rules, &call) }

@@ -30,6 +30,7 @@ struct ReplicationLink: Sendable {
     private var itemRules = ItemRules()
     private var compression = CompressionMode.off
     private var isClockAhead = false
+    private var confirmsRemovals = false
     /// When the next generation may begin, while it waits for the leases of gateways.
     private var generationDueAt: Instant?
     /// What was last sent about each member, by its number.
@@ -62,6 +63,8 @@ struct ReplicationLink: Sendable {
     mutating func note(_ rules: ItemRules) -> Bool { exchange(&itemRules, with: rules) != rules }
 
     mutating func note(compression mode: CompressionMode) -> Bool { exchange(&compression, with: mode) != mode }
+
+    mutating func note(confirmsRemovals isOn: Bool) -> Bool { exchange(&confirmsRemovals, with: isOn) != isOn }
 
     /// The same for `ClusterClock.isAhead`.
     mutating func note(isClockAhead isAhead: Bool) -> Bool { exchange(&isClockAhead, with: isAhead) != isAhead }

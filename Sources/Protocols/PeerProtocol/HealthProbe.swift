@@ -1,4 +1,4 @@
-import ClusterCore
+package import ClusterCore
 
 /// A probe of a member's control thread, or its echo of the same size. From cluster version 4 on.
 package struct HealthProbe: Hashable, Sendable {
@@ -10,6 +10,10 @@ package struct HealthProbe: Hashable, Sendable {
     package var isEcho: Bool
     /// In an echo: the sum of the sender's pauses while it was being probed. It wraps around.
     package var pausedMilliseconds: UInt32
+    /// Asks the receiver to probe that member too. Release 0.6 ignores it.
+    package var suspect: NodeID?
+    /// In an echo with a `suspect`: for how long that has left the sender's probes unanswered.
+    package var silentMilliseconds: UInt16 = 0
 
     package init(number: UInt64, isFullSize: Bool, isEcho: Bool = false, pausedMilliseconds: UInt32 = 0) {
         self.number = number
@@ -25,6 +29,7 @@ package struct HealthProbe: Hashable, Sendable {
         guard flags < 4 else { throw MalformedBytes() }
         isFullSize = flags & 1 != 0
         isEcho = flags & 2 != 0
+        if fields.remaining > 0 { (suspect, silentMilliseconds) = (try fields.nodeID(), try fields.integer()) }
         if isFullSize { _ = try padding.bytes(Self.fullSizeBytes) }
     }
 
@@ -32,6 +37,9 @@ package struct HealthProbe: Hashable, Sendable {
         buffer.appendInteger(number)
         buffer.appendInteger(pausedMilliseconds)
         buffer.append((isFullSize ? 1 as UInt8 : 0) | (isEcho ? 2 : 0))
+        guard let suspect else { return }
+        buffer.append(suspect)
+        buffer.appendInteger(silentMilliseconds)
     }
 
     func appendPadding(to buffer: inout ByteBuffer) {

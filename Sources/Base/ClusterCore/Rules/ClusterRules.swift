@@ -100,7 +100,7 @@ package struct ClusterRules: RuleSet {
     package var quarantinedNodesReturn = true
     /// A slice that only it has, and that it can neither serve nor transfer, restarts empty.
     package var abandonsStuckLastCopies = true
-    /// A primary removes a late replica only after a full-size probe has reached another node.
+    /// A primary removes a late replica only when third nodes confirm that the fault is not its own.
     package var sickPrimariesKeepReplicas = true
     /// A quarantined node stays in the ring unless its items fit on the others.
     package var quarantineNeedsRoom = true

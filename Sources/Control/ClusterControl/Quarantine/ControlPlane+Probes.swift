@@ -29,10 +29,10 @@ extension ControlPlane {
             peers.chooseProbeTargets(mayProbe: supportsQuarantine && log.isVoter, now: now)
             reportHealth(&call)
             if !localLog.isBeingReplaced { judgeQuarantine(&call) }
-            advanceHeldDrops(&call)
             if drains.isAnyRunning { drains.block(sickMembers(now: now)) }
         }
         for node in peers.health.prober.advance(to: now) { sendHealthProbe(to: node, &call) }
+        for action in peers.advanceIndirectProbes(to: now) { carryOut(action, &call) }
     }
 
     private mutating func reportHealth(_ call: inout ControlCall) {
@@ -55,9 +55,9 @@ extension ControlPlane {
         }
     }
 
-    private mutating func sendHealthProbe(to node: NodeID, needsFullSize: Bool = false, _ call: inout ControlCall) {
+    private mutating func sendHealthProbe(to node: NodeID, _ call: inout ControlCall) {
         guard node != log.id, let peer = peers.connectedNumber(of: node),
-            let probe = peers.health.prober.probe(node, needsFullSize: needsFullSize, now: call.now.instant)
+            let probe = peers.health.prober.probe(node, now: call.now.instant)
         else { return }
         call.turn.send(.healthProbe(probe), to: peer)
     }
@@ -65,43 +65,31 @@ extension ControlPlane {
     mutating func receive(_ probe: HealthProbe, from peer: PeerNumber, link: UInt32?, _ call: inout ControlCall) {
         let (now, node) = (call.now.instant, peers[peer].nodeGeneration.node)
         guard probe.isEcho else {
+            var echo = peers.health.prober.echo(probe, now: now)
+            if let suspect = probe.suspect {
+                let silence = peers.probe(suspect, runningTime: pauses.runningTime, &call.turn)
+                (echo.suspect, echo.silentMilliseconds) = (suspect, silence)
+            }
             // On the same connection, so that the echo is lost only together with that.
-            let echo = ControlMessage.healthProbe(peers.health.prober.echo(probe, now: now))
-            return call.turn.send(to: link.map { Turn.Target.link($0) } ?? .peer(peer)) { echo.append(to: &$0) }
+            let target = link.map { Turn.Target.link($0) } ?? .peer(peer)
+            return call.turn.send(to: target) { ControlMessage.healthProbe(echo).append(to: &$0) }
+        }
+        peers.health.suspects.noteEcho(from: node)
+        guard probe.number < IndirectProbes.firstNumber else {
+            if let action = peers.health.removals.receive(probe, now: now) { carryOut(action, &call) }
+            return
         }
         let isResyncing =
             !quarantinedNodes.contains(node)
             && peers.contains { !$0.isGone && $0.downSince == nil && $0.report.moving > 0 }
         peers.health.prober.receive(probe, from: node, isResyncing: isResyncing, now: now)
-        if probe.isFullSize { peers.health.noteFullSizeEcho(now: now) }
-        advanceHeldDrops(&call)
     }
 
-    // MARK: - Late replicas
-
-    /// Proposes the removal of a late replica once a full-size probe has shown that this node reaches another. A sick
-    /// primary would otherwise make itself the last copy of its slices. Every member echoes probes, whatever the cluster
-    /// version (`ClusterVersion.oldestMember`).
-    mutating func proposeDrop(_ proposal: ServingState.Proposal, of slice: Int, _ call: inout ControlCall) {
-        let drop = HealthWatch.HeldDrop(proposal: proposal, slice: slice, logNumber: localLog.number)
-        peers.health.hold(drop)
-        if peers.health.heldDrops.count == 1 { advanceHeldDrops(&call) }
-    }
-
-    private mutating func advanceHeldDrops(_ call: inout ControlCall) {
-        guard !peers.health.heldDrops.isEmpty else { return }
-        let now = call.now.instant
-        if hasThreeVoters, configuration.rules.sickPrimariesKeepReplicas, !log.table.hasEnded(log.nodeGeneration) {
-            if isQuarantined { return }
-            // The fault began at least a write deadline ago. The voters of a large cluster could not take so many probes.
-            let age = configuration.replication.writeDeadlineMilliseconds * (log.pace.isLarge ? 10 : 1)
-            guard peers.health.hasFullSizeEcho(withinMilliseconds: age, now: now) else {
-                for voter in log.appliedVoters.all { sendHealthProbe(to: voter, needsFullSize: true, &call) }
-                return
-            }
-        }
-        for drop in peers.health.takeHeldDrops() where drop.logNumber == localLog.number {
-            localLog.note(drop.proposal, of: drop.slice, now: now)
+    private func carryOut(_ action: IndirectProbes.Action, _ call: inout ControlCall) {
+        switch action {
+        case .send(let probe, let helper): call.turn.send(.healthProbe(probe), to: helper)
+        // A quarantined node is known to be at fault.
+        case .confirm(let peer, let end): if !isQuarantined { call.send(.mayRemoveReplicas(on: peer, until: end)) }
         }
     }
 }

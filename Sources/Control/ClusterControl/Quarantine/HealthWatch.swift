@@ -11,22 +11,14 @@ import SliceTable
 
 /// A node's state for the quarantine of sick nodes.
 struct HealthWatch: Sendable {
-    /// The removal of a late replica, which waits for proof that the fault is not this node's.
-    struct HeldDrop: Sendable {
-        var proposal: ServingState.Proposal
-        var slice: Int
-        var logNumber: Int
-    }
-
     private static let reviewMilliseconds: UInt64 = 100
 
     var prober = Prober()
     var board = HealthBoard()
     var recentVoters = RecentVoters()
     var judge = QuarantineJudge()
-    private(set) var heldDrops: [HeldDrop] = []
-    /// When the last full-size echo came.
-    private var provenAt: Instant?
+    var removals = IndirectProbes()
+    var suspects = SuspectWatch()
     /// The slices of quarantined nodes in the table with that digest. Looked up only.
     private var counted: (digest: UInt64, slices: [NodeID: QuarantinedSlices]) = (0, [:])
     /// The last rings that the leader has built to see whether a node's items fit, the oldest first.
@@ -34,8 +26,8 @@ struct HealthWatch: Sendable {
     private var nextReview = Instant(nanoseconds: 0)
 
     var nextDeadline: Instant {
-        let isIdle = prober.isIdle && board.isEmpty && judge.nodes.isEmpty && heldDrops.isEmpty
-        return min(prober.nextDeadline, isIdle ? .distantFuture : nextReview)
+        let isIdle = prober.isIdle && board.isEmpty && judge.nodes.isEmpty
+        return min(prober.nextDeadline, removals.nextDeadline, isIdle ? .distantFuture : nextReview)
     }
 
     /// Returns whether a review is due.
@@ -69,14 +61,4 @@ struct HealthWatch: Sendable {
         rings = rings.suffix(Quarantine.activeMax - 1) + [ring]
         return ring
     }
-
-    mutating func noteFullSizeEcho(now: Instant) { provenAt = now }
-
-    func hasFullSizeEcho(withinMilliseconds limit: UInt64, now: Instant) -> Bool {
-        provenAt.map { now.milliseconds(since: $0) < limit } ?? false
-    }
-
-    mutating func hold(_ drop: HeldDrop) { heldDrops.append(drop) }
-
-    mutating func takeHeldDrops() -> [HeldDrop] { exchange(&heldDrops, with: []) }
 }

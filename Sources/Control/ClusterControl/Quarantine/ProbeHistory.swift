@@ -60,9 +60,9 @@ struct ProbeHistory: Sendable {
     // MARK: - Probes
 
     /// Nil while the last one is in flight.
-    mutating func probe(_ number: UInt64, needsFullSize: Bool, now: Instant) -> HealthProbe? {
+    mutating func probe(_ number: UInt64, now: Instant) -> HealthProbe? {
         if open != nil, openMilliseconds(now) < Self.timeoutMilliseconds { return nil }
-        let isFullSize = needsFullSize || sentCount.isMultiple(of: Self.fullSizeOneIn)
+        let isFullSize = sentCount.isMultiple(of: Self.fullSizeOneIn)
         let probe = HealthProbe(number: number, isFullSize: isFullSize)
         open = (probe, now)
         probedAt = now

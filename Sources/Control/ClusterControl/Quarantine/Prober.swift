@@ -74,10 +74,10 @@ struct Prober: Sendable {
     }
 
     /// Nil while one is in flight.
-    mutating func probe(_ node: NodeID, needsFullSize: Bool = false, now: Instant) -> HealthProbe? {
+    mutating func probe(_ node: NodeID, now: Instant) -> HealthProbe? {
         meter.noteProbe(now: now)
         lastNumber += 1
-        return histories[node, default: ProbeHistory()].probe(lastNumber, needsFullSize: needsFullSize, now: now)
+        return histories[node, default: ProbeHistory()].probe(lastNumber, now: now)
     }
 
     mutating func echo(_ probe: HealthProbe, now: Instant) -> HealthProbe {

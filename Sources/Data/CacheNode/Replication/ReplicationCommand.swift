@@ -41,6 +41,10 @@ package enum ReplicationCommand: Sendable {
     case forget(PeerNumber)
     /// A connection with a member has ended, so its streams start again.
     case interrupt(PeerNumber)
+    /// Whether a late replica is removed only after `mayRemoveReplicas`.
+    case removalsNeedConfirmation(Bool)
+    /// That member is late by no fault of this node.
+    case mayRemoveReplicas(on: PeerNumber, until: Instant)
     /// The desired placement has changed.
     case ring(Topology)
     /// The cache-aside settings or the sessions have changed. The topology may have no ring yet.
@@ -124,6 +128,8 @@ package enum ReplicationSignal: Sendable {
     case proposes(ServingState.Proposal, slice: Int, logNumber: Int)
     /// A reply has waited too long for a replica on that member.
     case late(PeerNumber)
+    /// A slice waits for a replica on that member, and may soon need `mayRemoveReplicas`.
+    case awaits(PeerNumber, since: Instant)
     /// That member owes a response, and has been silent for a while.
     case silent(PeerNumber)
     /// Something waits for the next renewal of the lease.

@@ -105,6 +105,8 @@ package struct ReplicationPlane: ~Copyable {
             if peer.isReachable, let slot = peer.slot { reportApplied(to: slot, askedAt: nil, &turn) }
         case .forget(let peer): shards.withEach { $0.forgetPeer(peer, &turn) }
         case .interrupt(let peer): shards.withEach { $0.interrupt(peer, &turn) }
+        case .removalsNeedConfirmation(let isOn): shards.withEach { $0.core.peers.removals.needsConfirmation = isOn }
+        case .mayRemoveReplicas(let peer, let end): shards.withEach { $0.core.peers.removals.confirm(peer, until: end) }
         case .ring(let topology):
             ring = topology
             shards.withEach { $0.follow(topology) }
@@ -315,6 +317,7 @@ package struct ReplicationPlane: ~Copyable {
         let now = turn.now.instant
         tickedAt = now
         var late: Set<PeerNumber> = []
+        var awaited: [PeerNumber: Instant] = [:]
         var (wantsLease, isQuiet, doClientsWait, pace) = (false, true, false, ClusterPace())
         var fresh = ShardSummary()
         fresh.tables = tableCount
@@ -331,6 +334,7 @@ package struct ReplicationPlane: ~Copyable {
         }
         shards.withEach { shard in
             wantsLease = shard.core.peers.takeWantsLease() || wantsLease
+            awaited.merge(shard.core.peers.removals.takeWaits(), uniquingKeysWith: min)
             isQuiet = isQuiet && shard.isQuiet
             doClientsWait = doClientsWait || shard.primary.replies.count > 0
             pace = ClusterPace(members: shard.core.peers.members.count + 1)
@@ -342,6 +346,9 @@ package struct ReplicationPlane: ~Copyable {
         for peer in late.sorted() {
             shards.withEach { $0.noteLate(peer, now: now) }
             turn.signals.append(.late(peer))
+        }
+        for (peer, since) in awaited.sorted(by: { $0.key < $1.key }) {
+            turn.signals.append(.awaits(peer, since: since))
         }
         if wantsLease { turn.signals.append(.wantsLease) }
         // Slices that change now will probably change again in a moment.

@@ -61,8 +61,8 @@ extension ReplicationControl {
         sick(
             "sickPrimariesKeepReplicas",
             \.sickPrimariesKeepReplicas,
-            breaks: .promptWrites,
-            in: "nodes=3 clients=24 seed=5; \(Scenario.quarantine("n3", .largePackets))"
+            breaks: .survival,
+            in: "nodes=3; sicken n1 packetLoss; run 1700; crash n1; run 2000"
         ),
         sick(
             "quarantineNeedsRoom",

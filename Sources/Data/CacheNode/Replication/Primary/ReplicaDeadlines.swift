@@ -20,6 +20,9 @@ enum ReplicaDeadlines {
             && slice.view.row.inSync.contains(follower.replica)
         {
             let peer = core.peers[slot: follower.replica]
+            if waited >= RemovalGate.reportMilliseconds {
+                core.peers.removals.noteWait(for: peer.number, since: answer.since)
+            }
             guard peer.isLate || waited >= core.configuration.writeDeadlineMilliseconds else { continue }
             if follower.acknowledged != nil, core.peers.isProgressing(follower.replica, waited: waited, context) {
                 continue
@@ -30,13 +33,31 @@ enum ReplicaDeadlines {
         return isKnown
     }
 
-    /// Whether a reply or the start of the slice's service has waited too long.
-    static func isOverdue(_ slice: ShardSlice, _ peers: inout PeerDirectory, _ context: Context) -> Bool {
-        var since = slice.answers.first?.since ?? context.now.instant
-        if let waits = slice.state.waitsSince, !mayAwaitOffers(slice, since: waits, &peers, context) {
-            since = min(since, waits)
+    /// Since when a reply or the start of the slice's service has waited for replicas; now if nothing waits.
+    static func waitsSince(_ slice: ShardSlice, _ peers: inout PeerDirectory, _ context: Context) -> Instant {
+        let since = slice.answers.first?.since ?? context.now.instant
+        guard let waits = slice.state.waitsSince, !mayAwaitOffers(slice, since: waits, &peers, context) else {
+            return since
         }
-        return peers.isOverdue(since, context)
+        return min(since, waits)
+    }
+
+    /// The lagging replicas that the `RemovalGate` keeps. Reports the wait for them, so that it can open.
+    static func unconfirmed(
+        _ slice: ShardSlice,
+        since: Instant,
+        _ peers: inout PeerDirectory,
+        now: Instant
+    ) -> SlotList {
+        var result = SlotList()
+        let hasWaited = now.milliseconds(since: since) >= RemovalGate.reportMilliseconds
+        for slot in slice.view.row.inSync where slot != slice.view.own {
+            let peer = peers[slot: slot]
+            guard hasWaited || peer.isLate, !slice.has(slot, upTo: slice.watermark.position) else { continue }
+            peers.removals.noteWait(for: peer.number, since: since)
+            if !peers.removals.allowsRemoval(of: peer.number, now: now) { result.append(slot) }
+        }
+        return result
     }
 
     /// Whether a slice that serves reads keeps the replicas that have not accepted its streams yet.

@@ -38,7 +38,10 @@ extension SliceKeeper.Situation {
         }
         if slice.state.streams.hasOpenOffer { waiting = .time }
         // While replies wait for a read permit to expire, the replicas are not to blame.
-        let isLate = ReplicaDeadlines.isOverdue(slice, &core.peers, context) && !awaitsReaders
+        let since = ReplicaDeadlines.waitsSince(slice, &core.peers, context)
+        let isLate = core.peers.isOverdue(since, context) && !awaitsReaders
+        let unconfirmed = ReplicaDeadlines.unconfirmed(slice, since: since, &core.peers, now: now)
+        if !unconfirmed.isEmpty { waiting = .time }
         let waited = awaitsReaders ? 0 : slice.answers.first.map { now.milliseconds(since: $0.since) } ?? 0
         if !context.mayServe { core.schedule.noteMissingLease() }
         if !slice.answers.isEmpty, isLate || !late.isEmpty {
@@ -53,6 +56,7 @@ extension SliceKeeper.Situation {
             isLate: isLate,
             late: late,
             progressing: progressing,
+            unconfirmed: unconfirmed,
             hasWaited: waited >= core.configuration.lateDeadlineMilliseconds,
             appliedIndex: core.applied[slice.number].index,
             reachable: reachable,

@@ -48,6 +48,7 @@ struct PeerDirectory: Sendable {
     private(set) var members: [PeerNumber: Peer] = [:]
     /// Until then a member that has stopped or started may be about to return with its items.
     private(set) var restartAwaitedUntil = Instant(nanoseconds: 0)
+    var removals = RemovalGate()
     /// Members that are late or may become so.
     private var watched: Set<PeerNumber> = []
     private var places: [SlotMember] = []
@@ -139,6 +140,7 @@ struct PeerDirectory: Sendable {
         members[peer] = nil
         refresh(peer)
         streamed.remove(peer)
+        removals.forget(peer)
     }
 
     mutating func noteStream(to peer: PeerNumber) { streamed.insert(peer) }
