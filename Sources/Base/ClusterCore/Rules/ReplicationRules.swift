@@ -234,6 +234,8 @@ package struct ReplicationRules: RuleSet {
     package var replicatesFlushRules = true
     /// Each part of a resync is preceded by the slice's rules.
     package var resyncsCarryFlushRules = true
+    /// A replica forgets the flushes that its primary's versions have not passed.
+    package var forgetsForeignFlushes = true
     /// Checkpoints and saved stores have the rules.
     package var checkpointsFlushRules = true
     /// A record from the disk is checked against the rules.

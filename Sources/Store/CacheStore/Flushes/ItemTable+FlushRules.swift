@@ -6,6 +6,9 @@ extension Shard {
     /// Hides a slice's items by a rule. They leave no tombstones, so the floor stands for their removal.
     package mutating func flush(slice: Int, by rule: FlushRule) { items.add(rule, to: slice) }
 
+    /// Finishes a slice's flushes at once and forgets them, so that it can store items of any version again.
+    package mutating func forgetFlushes(slice: Int) { items.forgetFlushes(slice) }
+
     /// Removes the item of a record if its key shows that it was flushed. Until then it counts as an item on disk.
     package mutating func removeIfFlushed(_ record: DiskRecord) { items.removeIfFlushed(record) }
 }
@@ -18,6 +21,18 @@ extension ItemTable {
         flushRules.add(rule, to: slice)
         if let oldest = flushRules.takeExcess(of: slice) { removeAll(thatMayMatch: oldest, in: slice) }
         rows.noteRules(upTo: flushRules.highestVersion)
+    }
+
+    fileprivate mutating func forgetFlushes(_ slice: Int) {
+        let row = rows[slice]
+        if row.pointee.count > 0 {
+            let all = FlushRule(filter: FlushFilter(), version: row.pointee.flushVersion)
+            for rule in flushRules[slice] + [all] { removeAll(thatMayMatch: rule, in: slice) }
+        }
+        flushRules.mark(slice, isSwept: true)
+        flushRules.removeSwept(of: slice)
+        rows.noteRules(upTo: flushRules.highestVersion)
+        row.pointee.floor = max(row.pointee.floor, exchange(&row.pointee.flushVersion, with: 0))
     }
 
     /// Does the work of the sweep at once, without the disk. Items on disk that may not match count as evicted.

@@ -21,6 +21,14 @@ extension ReplicationControl {
                 + "resume n3; settle 20000; run 1000"
         ),
         ReplicationControl(
+            "forgetsForeignFlushes",
+            NodeRules(.without(\.forgetsForeignFlushes)),
+            breaks: .survival,
+            in: "nodes=2 partition=auto keys=400 sweep=20 pauses=60; saveOnStop; flushPrefix r; stop n2; stop n1; "
+                + "awaitEnd n1 30000; awaitEnd n2 30000; setClock n1 -8000; setClock n2 -8000; loseSavedStore n2; "
+                + "startAll; settle 90000; run 2500; crash n2; run 5000"
+        ),
+        ReplicationControl(
             "checkpointsFlushRules",
             NodeRules(.without(\.checkpointsFlushRules)),
             breaks: .nothingStale,

@@ -17,6 +17,8 @@ struct ShardFlushes {
     /// Whether a `DiskJob` reads the sweep's unread items.
     private var awaitsRecords = false
     private var hasRoundEnded = false
+    /// The last rule of the cluster log. This node may apply it before a slice's primary does.
+    private var logRule: FlushRule?
 
     // MARK: - The sweep
 
@@ -55,6 +57,23 @@ struct ShardFlushes {
         sweep.beginRound()
     }
 
+    // MARK: - Flushes of an earlier primary
+
+    /// Forgets a slice's flushes if one may hide writes of its primary, and returns whether it did.
+    ///
+    /// A primary stamps its writes above the flushes that it knows. But one that started without its items, or in another
+    /// branch of the log, knows none of this node's, and its time may be behind them.
+    func forgetFlushes(of slice: Int, beyond primary: SliceVersions, _ core: inout ShardCore) -> Bool {
+        let flushed = max(primary.flushVersion, primary.flushAt << 16)
+        let isForeign =
+            core.store.row(slice).pointee.flushVersion > flushed
+            || core.store.flushRules[slice].contains { $0.version > primary.floor && $0.version != logRule?.version }
+        guard isForeign, core.configuration.rules.forgetsForeignFlushes else { return false }
+        core.store.forgetFlushes(slice: slice)
+        if let logRule { core.store.flush(slice: slice, by: logRule) }
+        return true
+    }
+
     // MARK: - Rules that are no writes
 
     /// Sends rules on one stream, without moving the watermark.
@@ -73,12 +92,13 @@ struct ShardFlushes {
     ///
     /// Every node does so by itself. But a replica may have swept before the items arrive that this node has sent until now,
     /// so the rule follows those.
-    static func applyToAllSlices(_ rule: FlushRule, _ core: inout ShardCore, _ turn: inout Turn) {
+    mutating func applyToAllSlices(_ rule: FlushRule, _ core: inout ShardCore, _ turn: inout Turn) {
+        logRule = rule
         for number in core.slices { core.store.flush(slice: number, by: rule) }
         for local in core.states.involved {
             let slice = core.states[local]
             for (index, stream) in slice.state.streams.all.enumerated() where stream.isFlowing {
-                send([rule], of: slice, on: index, &turn)
+                Self.send([rule], of: slice, on: index, &turn)
             }
         }
     }

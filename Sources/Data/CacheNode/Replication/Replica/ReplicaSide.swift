@@ -220,6 +220,11 @@ struct ReplicaSide: ~Copyable {
             refuseMismatch(delivery, &core, &turn)
             return .done
         }
+        if entry.kind == .snapshotEnd, try Self.forgetsFlushes(before: entry, slice, features, &core) {
+            leaveStream(slice, &core)
+            Self.refuse(delivery.stream, of: slice, delivery.target, &turn)
+            return .done
+        }
         try apply(entry, slice, &features, &core, &turn)
         return entry.kind == .handOff ? .handedOff : nil
     }
@@ -245,6 +250,17 @@ struct ReplicaSide: ~Copyable {
         if isComplete, evictions.hasMissingItems {
             evictions.reportMissing(of: slice.number, to: delivery.target, &core, &turn)
         }
+    }
+
+    /// Whether a resync has to begin again, because this node's own flushes may have hidden items that it was sent.
+    private static func forgetsFlushes(
+        before end: EntryFrame,
+        _ slice: ShardSlice,
+        _ features: borrowing ShardFeatures,
+        _ core: inout ShardCore
+    ) throws(MalformedBytes) -> Bool {
+        var reader = ByteReader(end.payload)
+        return features.flushes.forgetFlushes(of: slice.number, beyond: try SliceVersions(&reader), &core)
     }
 
     // MARK: - The content of entries

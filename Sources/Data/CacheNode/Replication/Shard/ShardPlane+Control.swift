@@ -39,7 +39,7 @@ extension ShardPlane {
 
     /// See `ReplicationCommand.flush`.
     package mutating func flush(by rule: FlushRule, _ turn: inout Turn) {
-        ShardFlushes.applyToAllSlices(rule, &core, &turn)
+        features.flushes.applyToAllSlices(rule, &core, &turn)
         features.didFlush(rule.filter, core, turn.context)
     }
 

@@ -46,6 +46,7 @@ extension ShardPlane {
         if core.itemCount(of: slice.number) > 0 { core.counters.emptied += 1 }
         while !core.store.drop(slice: slice.number, limit: 4096) {}
         core.store.scheduleFlush(slice: slice.number, atUnixMilliseconds: 0)
+        if core.configuration.rules.forgetsForeignFlushes { core.store.forgetFlushes(slice: slice.number) }
         core.drops.cancel(slice.number)
     }
 
