@@ -12,8 +12,6 @@ package import ClusterCore
 extension Membership {
     /// While a stranger keeps calling, it is called back and the seeds are resolved at this interval, because DNS may be late.
     private static let recheckMilliseconds: UInt64 = 2000
-    /// A seeking node trusts a lookup for this long, which saves a join one round trip.
-    private static let freshLookupMilliseconds: UInt64 = 500
 
     /// The nodes of other clusters that were heard in the last minute, by address.
     package func strangers(now: Instant) -> [Stranger] {
@@ -41,7 +39,7 @@ extension Membership {
     /// The affiliation that this node's hellos to an address carry.
     func affiliation(for endpoint: Endpoint, now: Instant) -> GossipAffiliation? {
         guard configuration.clusterRules.mergesNeedSeeds else { return nil }
-        let namesReceiver = contacts.seeds.contains { $0.names([endpoint]) && isCurrent($0, now: now) }
+        let namesReceiver = contacts.seeds.contains { $0.names([endpoint]) && !$0.isName }
         let decision = introductions[endpoint].flatMap { entry in
             entry.isAccepted.map { GossipAffiliation.Decision(subject: entry.sender, isAccepted: $0) }
         }
@@ -67,7 +65,7 @@ extension Membership {
         let isWelcome = theirs.namesReceiver || decision == true
         let before = entry.isAccepted
         if decision == false { entry.hasRejected = true }
-        entry.isAccepted = before == true || isWelcome || knows(entry, theirs) ? true : seedsName(entry, now: now)
+        entry.isAccepted = before == true || isWelcome || knows(entry, theirs) ? true : seedsName(entry)
         store(entry, wasStranger: wasStranger, effects: &effects)
         // A reply admits this node only if its sender has accepted it.
         if entry.isAccepted == true, isWelcome || !isReply { return true }
@@ -90,7 +88,7 @@ extension Membership {
     /// A lookup has ended: decides again about the nodes that are not accepted.
     mutating func reconsiderIntroductions(now: Instant, effects: inout [MembershipEffect]) {
         for var entry in introductions.current(at: now) where entry.isAccepted != true {
-            guard let isAccepted = seedsName(entry, now: now) else {
+            guard let isAccepted = seedsName(entry) else {
                 resolveSeeds(for: entry, repeats: false, now: now, effects: &effects)
                 continue
             }
@@ -140,17 +138,11 @@ extension Membership {
             && contacts.contacts.contains { $0.isRemembered && entry.addresses.contains($0.endpoint) }
     }
 
-    /// Whether a seed's addresses are recent enough to identify the nodes that use them now.
-    private func isCurrent(_ seed: Seed, now: Instant) -> Bool {
-        guard let lookup = seed.lastLookup else { return !seed.isName }
-        return stage == .seeking && !lookup.hasFailed
-            && now.milliseconds(since: lookup.began) < Self.freshLookupMilliseconds
-    }
-
     /// Nil if that depends on a lookup that has yet to end.
-    private func seedsName(_ entry: Introductions.Entry, now: Instant) -> Bool? {
+    private func seedsName(_ entry: Introductions.Entry) -> Bool? {
         for seed in contacts.seeds where seed.names(entry.addresses) {
-            if isCurrent(seed, now: now) { return true }
+            // Only a lookup that began after the node was heard shows who has the address now.
+            if !seed.isName { return true }
             // Without DNS, a reinstalled seed that has no seeds itself would start a second cluster.
             let isTrusted = seed.lastLookup?.hasFailed == false || entry.resemblesMember
             if isTrusted, seed.isResolved(since: entry.firstHeard) { return true }

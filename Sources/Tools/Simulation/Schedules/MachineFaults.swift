@@ -128,9 +128,7 @@ struct MachineFaults {
         let stranger = machineCount + Int.random(in: 0..<count, using: &random)
         machineCount += count
         var steps: Steps = [.addCluster(count)] + (flip() ? [] : [run(2000...3000)])
-        // A starting node trusts the lookup of a seed's name for 500 ms, so no address of a name is reused sooner.
-        steps += [.swapAddresses(member, stranger)] + (member == 1 ? [.run(600)] : [])
-        steps += [.start(stranger), run(600...5000)]
+        steps += [.swapAddresses(member, stranger), .start(stranger), run(600...5000)]
         if flip() { steps.append(.hotRestartGateways) }
         return steps + [.heal, .startAll, Self.settle, .removeClones]
     }
