@@ -55,11 +55,24 @@ enum ItemAge {
     }
 
     /// Whether a kept delete has to leave its key's item alone. It counts the doubtful cases.
+    ///
+    /// A version may be newer only because the cluster time was ahead at its write. So the item is doubtful unless this
+    /// node has seen the write since the delete arrived.
     @inline(never)
-    static func sparesItem(from delete: RequestFrame, hash: UInt64, _ core: inout ShardCore, _ context: Context) -> Bool
-    {
+    static func sparesItem(
+        from delete: RequestFrame,
+        hash: UInt64,
+        _ writes: borrowing RecentWrites,
+        _ core: inout ShardCore,
+        _ context: Context
+    ) -> Bool {
         let age = relative(to: delete, hash: hash, delay: delete.delay(context), core, context.now)
-        if age == .doubtful { core.counters.doubtfulDeletes += 1 }
-        return age != .older
+        guard age != .older else { return false }
+        let now = context.monotonicMilliseconds
+        let arrival = now - min(now, ClockRates.atLeast(UInt64(delete.abandonedAgeMilliseconds)))
+        if age == .doubtful || !writes.hasSeen(hash, core.local(ofKey: hash), since: arrival) {
+            core.counters.doubtfulDeletes += 1
+        }
+        return true
     }
 }

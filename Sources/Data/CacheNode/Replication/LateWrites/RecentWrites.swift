@@ -115,6 +115,13 @@ struct RecentWrites: ~Copyable {
                 || flushes.contains(key, since: moment))
     }
 
+    /// Whether the list has a write of the key from `moment` or later. Unlike `hasChanged`, it says no in doubt.
+    func hasSeen(_ hash: UInt64, _ local: LocalSlice, since moment: UInt64) -> Bool {
+        var isFound = false
+        _ = walk(local, backTo: moment) { if $0.key == UInt32(truncatingIfNeeded: hash) { isFound = true } }
+        return isFound
+    }
+
     @inline(never)
     private func search(_ key: UInt32, _ local: LocalSlice, since moment: UInt64, ignoring writer: UInt32) -> Bool {
         var isFound = false

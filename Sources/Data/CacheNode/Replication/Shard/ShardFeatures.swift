@@ -78,7 +78,7 @@ struct ShardFeatures: ~Copyable {
             return .repeats(reply)
         }
         core.store.settle(slice: slice.number, now: now)
-        if frame.isKeptDelete, ItemAge.sparesItem(from: frame, hash: hash, &core, turn.context) {
+        if frame.isKeptDelete, ItemAge.sparesItem(from: frame, hash: hash, recentWrites, &core, turn.context) {
             cacheAside.didSpareItem(from: &operation, of: frame, &core, &turn)
             return .skip
         }
