@@ -27,6 +27,8 @@ import Testing
 
         mutating func answer(_ reply: ReplyView, _ request: Submitted, of caller: Int) { results.append("local") }
 
+        static func writer(of tag: Int) -> UInt? { nil }
+
         func suspend(_ request: Submitted, of caller: Int, isForwarded: Bool) -> Suspension<Int> {
             Suspension(tag: request.pointee.details)
         }

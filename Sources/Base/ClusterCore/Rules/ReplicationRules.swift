@@ -73,6 +73,8 @@ package struct ReplicationRules: RuleSet {
     package var failoverReadsSkipTentative = true
     /// A replica that keeps sending data is waited for, not removed.
     package var awaitsProgressingReplicas = true
+    /// A `noreply` write that waits for an earlier write of its slice does not hold up its connection.
+    package var queuesQuietWrites = true
     /// A client's write waits for its earlier reads of the slice, which may be repeated.
     package var writesAwaitReads = true
     /// A read that has waited for its item is executed again, not answered with what was found before the wait.

@@ -377,6 +377,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             if case .primaryRoom = wait.reason, !requests.reenterWindow(of: peer, id, request) { return }
         case .record: peer = routes.own
         case .holders: break
+        case .earlierWrite:
+            requests.enterWindow(of: peer, id, request)
+            if request.pointee.row != nil { return }
         case .refill: request.pointee.endRefillWait(isTimeout: wait.until <= now, now)
         case .window, .windowAgain, .fetch, .clientRoom, .replicaStep:
             peer = destination(slice, mayReadCopy: request.pointee.mayReadCopy, now)
@@ -519,6 +522,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return finish(id, request, reply, as: ending, &delegate, now)
         }
         deletes.keep(request, now)
+        requests.wakeNextWrite(after: request, hasTimedOut: true, now.instant)
         delegate.finish(request, reply, .timedOut, hasRoom: requests.freeCount > 0, now.instant)
         request.pointee.detach(until: request.pointee.since.advanced(byMilliseconds: configuration.requestMilliseconds))
     }

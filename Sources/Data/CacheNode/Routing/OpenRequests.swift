@@ -24,6 +24,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     var waits = WaitTable()
     /// Those in use. Requests wait only for a window that is full.
     private var windows: [PeerNumber: Window] = [:]
+    /// The waits that are `isChargedToCaller`.
     private var deferredCount = 0
     /// When the requests are next checked for their deadlines.
     private(set) var timeoutCheckAt = Instant.distantFuture
@@ -45,8 +46,8 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(__always)
     var count: Int { table.count }
 
-    /// How many more requests may be submitted while all of them wait. Deferred reads do not count, or a client that does not
-    /// read could stop the others.
+    /// How many more requests may be submitted while all of them wait. Deferred reads and queued writes do not count,
+    /// or one client could stop the others.
     @inline(__always)
     var freeCount: Int { configuration.requestsMax &- table.count &+ deferredCount }
 
@@ -66,11 +67,14 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Keeps a request until it is answered. A large write whose window is full waits for it.
     ///
-    /// - Parameter isExecuted: it has taken effect here, and waits for replicas.
+    /// - Parameters:
+    ///   - isExecuted: it has taken effect here, and waits for replicas.
+    ///   - isQueued: it waits until its caller's earlier writes of the slice have ended.
     mutating func add(
         _ entry: Submitted,
         _ caller: Delegate.Caller,
         isExecuted: Bool,
+        isQueued: Bool = false,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ now: Instant
@@ -103,7 +107,10 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         scheduleCheck(now)
         let (id, added) = table.insert(request, frame: frame, attachment: suspension.attachment)
-        if request.transferBytes > configuration.buffers.smallBytes {
+        if isQueued, let writer = Delegate.writer(of: suspension.tag) {
+            added.pointee.restart(until: .distantFuture)
+            wait(id, added, for: .earlierWrite(caller: writer, slice: request.slice))
+        } else if request.transferBytes > configuration.buffers.smallBytes {
             enterWindow(of: routes.primary(of: request.slice), id, added)
         }
         return (id, added)
@@ -135,8 +142,21 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard let request = table.remove(id) else { return }
         if waits.count > 0 { leaveWaits(request) }
         if request.pointee.window != nil { leaveWindow(request, answeredAt: ending == .answered ? now : nil) }
+        if deferredCount > 0 { wakeNextWrite(after: request, hasTimedOut: ending != .answered, now) }
         if !request.pointee.isDetached { delegate.finish(request, reply, ending, hasRoom: freeCount > 0, now) }
         if request.pointee.transferBytes > RequestTable<Delegate.Tag>.frameBytesKept { table.releaseFrame(of: id) }
+    }
+
+    /// Starts the time limit of the write that is queued behind one whose caller is about to get the result.
+    @inline(never)
+    mutating func wakeNextWrite(after request: Pending, hasTimedOut: Bool, _ now: Instant) {
+        guard !request.pointee.isDetached, let writer = Delegate.writer(of: request.pointee.tag),
+            let row = waits.first(of: .earlierWrite(caller: writer, slice: request.pointee.slice)),
+            case .request(let id) = waits[row].waiter
+        else { return }
+        let timeout = hasTimedOut ? configuration.requestBehindMilliseconds : configuration.requestMilliseconds
+        table[id]?.pointee.restart(until: now.advanced(byMilliseconds: timeout))
+        waits.wake(row)
     }
 
     /// A request right behind one that has timed out gets less time, so that a client does not wait for each in full.
@@ -188,20 +208,21 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         bytes: Int = 0
     ) {
         endWait(of: request)
-        if case .clientRoom = reason { deferredCount += 1 }
+        if reason.isChargedToCaller { deferredCount += 1 }
         let wait = WaitTable.Wait(waiter: .request(id: id), reason: reason, until: until, bytes: bytes)
         request.pointee.wait(in: waits.add(wait))
     }
 
     mutating func endWait(of request: Pending) {
         guard let row = request.pointee.row else { return }
-        if case .clientRoom = waits.remove(row).reason { deferredCount -= 1 }
+        if waits.remove(row).reason.isChargedToCaller { deferredCount -= 1 }
         request.pointee.wake()
     }
 
     /// Removes the next wait that has been woken.
     mutating func takeWoken() -> WaitTable.Wait? {
         let wait = waits.takeWoken()
+        if wait?.reason.isChargedToCaller == true { deferredCount -= 1 }
         if case .request(let id) = wait?.waiter { table[id]?.pointee.wake() }
         return wait
     }
@@ -218,9 +239,10 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     func hasRoom(inWindowOf peer: PeerNumber) -> Bool { windows[peer]?.bytes ?? 0 < configuration.buffers.windowBytes }
 
-    /// Occupies the window, or waits for it.
+    /// Occupies the window with a large value, or waits for it.
     @inline(never)
-    private mutating func enterWindow(of peer: PeerNumber, _ id: UInt64, _ request: Pending) {
+    mutating func enterWindow(of peer: PeerNumber, _ id: UInt64, _ request: Pending) {
+        guard request.pointee.transferBytes > configuration.buffers.smallBytes else { return }
         if hasRoom(inWindowOf: peer) { return occupyWindow(of: peer, request) }
         wait(id, request, for: .window(peer))
         statistics.windowWaits += 1
@@ -337,7 +359,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let left = max(UInt64(request.pointee.leftMilliseconds), configuration.requestBehindMilliseconds)
         let timeout = min(left, configuration.timeoutMilliseconds(isRead: request.pointee.isRead))
         request.pointee.restart(until: deadline(after: timeout, lastTimeout: lastTimeout, now))
-        if request.pointee.transferBytes > configuration.buffers.smallBytes { enterWindow(of: peer, id, request) }
+        enterWindow(of: peer, id, request)
     }
 
     /// Forgets a deferred read.

@@ -187,6 +187,20 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         coordinator.attempt(id, request, at: coordinator.routes.primary(of: request.pointee.slice), &delegate, &turn)
     }
 
+    /// The same for a write that has to wait for its caller's earlier writes of the slice, of which there must be one.
+    @inline(never)
+    mutating func queue(_ entry: Submitted, of caller: Delegate.Caller, _ delegate: inout Delegate, _ now: Instant) {
+        _ = coordinator.requests.add(
+            entry,
+            caller,
+            isExecuted: false,
+            isQueued: true,
+            coordinator.routes,
+            &delegate,
+            now
+        )
+    }
+
     /// Whether a kept delete has to go first, or the window for a large value is full.
     @inline(never)
     private mutating func mustWait(_ entry: Submitted) -> Bool {

@@ -418,6 +418,10 @@ struct Responder: ~Copyable, RouterDelegate {
         storage.pointee.replies.prefetchPlaces()
     }
 
+    static func writer(of owed: OwedReply) -> UInt? {
+        owed.isOrdered ? UInt(bitPattern: owed.session.toOpaque()) : nil
+    }
+
     static func discard(_ owed: OwedReply) { owed.session.release() }
 }
 

@@ -31,6 +31,7 @@ struct SessionDispatcher: ~Copyable {
     /// Whether reads name their connection too, as `RefillObserver` needs.
     var identifiesReaders = false
     private let writesAwaitReads: Bool
+    private let queuesQuietWrites: Bool
     private let listings: ListingScope
     private let allowsFlush: Bool
     private let allowsWatch: Bool
@@ -39,6 +40,7 @@ struct SessionDispatcher: ~Copyable {
     init(worker: UInt16, configuration: DataPlaneConfiguration, refills: consuming RefillMatcher) {
         responder = Responder(worker: worker, configuration, refills: refills)
         writesAwaitReads = configuration.rules.writesAwaitReads
+        queuesQuietWrites = configuration.rules.queuesQuietWrites
         (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
         authenticator = Authenticator(
             worker: worker,
@@ -239,7 +241,8 @@ struct SessionDispatcher: ~Copyable {
             return false
         }
         let slice = Int(entry.pointee.slice)
-        if storage.pointee.order.mustWait(for: slice)
+        let isQueued = storage.pointee.order.mustWait(for: slice)
+        if (isQueued && !mayQueue(entry, storage.pointee.order))
             || (storage.pointee.order.isReading(slice) && mustFollowReads(entry, storage.pointee.order))
         {
             storage.pointee.waitsForRequest = true
@@ -277,6 +280,10 @@ struct SessionDispatcher: ~Copyable {
             storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
         }
+        if isQueued {
+            router.queue(entry, of: .passUnretained(session), &responder, turn.now.instant)
+            return true
+        }
         if isAbandoned {
             router.submit(delayed: entry, of: .passUnretained(session), &responder, &turn)
             return true
@@ -301,6 +308,12 @@ struct SessionDispatcher: ~Copyable {
             &turn
         )
         return true
+    }
+
+    /// Whether a request waits for an earlier write in the router, so that the session can go on. That helps only if it has
+    /// no reply, for which the later replies would wait.
+    private func mayQueue(_ entry: UnsafeMutablePointer<BatchKey>, _ order: borrowing WriteOrder) -> Bool {
+        queuesQuietWrites && order.mayQueue && !entry.pointee.details.format.isPlaced && !entry.pointee.frame.isRead
     }
 
     /// Whether a request waits for its session's pending reads of the slice; see `WriteOrder`.
