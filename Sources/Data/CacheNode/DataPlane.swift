@@ -206,6 +206,12 @@ package struct DataPlane: ~Copyable {
         sessions.responder.abandonment.noteConnected(session.storage, at: instant, now: now)
     }
 
+    /// The client has closed, and input that came with the close is about to be read. It may be a retransmission of a write
+    /// that the client has given up, so an empty socket did not show when it was sent.
+    package func noteClose(of session: ClientSession, now: Instant) {
+        sessions.responder.abandonment.noteClose(of: session.storage, now: now)
+    }
+
     /// A new session's input may be overdue: it has waited in the listener's queue, or through a restart.
     package func noteStall(of session: ClientSession, now: Instant) {
         session.storage.pointee.abandonment.noteStall(now: now)

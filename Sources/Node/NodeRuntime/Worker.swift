@@ -534,6 +534,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
 
     func noteNoInput(of session: ClientSession) { plane.pointee.noteNoInput(of: session, now: loop.now.instant) }
 
+    func noteClose(of session: ClientSession) { plane.pointee.noteClose(of: session, now: loop.now.instant) }
+
     func endWait(of session: ClientSession) { plane.pointee.endWait(of: session) }
 
     func discardReplies(of session: ClientSession) -> Bool { plane.pointee.discardReplies(of: session) }

@@ -14,6 +14,8 @@ package struct ReplicationRules: RuleSet {
     package var countsDelayOfRetries = true
     /// A write is abandoned if it is overdue and its client has closed the connection.
     package var dropsAbandonedWrites = true
+    /// A write that arrives together with the close of its connection is overdue.
+    package var doubtsWritesAtClose = true
     /// An abandoned write stores no value if its key has changed since the client sent it.
     package var checksKeysOfAbandonedWrites = true
     /// An abandoned write is executed if its key has not changed.
@@ -271,8 +273,8 @@ package struct ReplicationRules: RuleSet {
     package var doubtsAfterLostMisses = true
     /// A miss stays open until the client has the reply to its refill.
     package var keepsMissesUntilAnswered = true
-    /// An abandoned `set` or `add` may be a refill whose repetition has closed the miss.
-    package var doubtsAbandonedRefills = true
+    /// A refill that another connection repeats is judged by the same miss.
+    package var recognizesRepeatedRefills = true
     /// A read waits while another client refills its key.
     package var readsAwaitRefills = true
     /// The wait ends when another request arrives on its connection.

@@ -76,6 +76,15 @@ package struct AbandonmentWatch {
             activeAt = now
         }
 
+        fileprivate mutating func noteConnected(at instant: Instant) { activeAt = instant }
+
+        /// Makes the writes with replies overdue if the client has been quiet for that long. Returns since when.
+        fileprivate mutating func noteClose(now: Instant) -> Instant? {
+            guard now.milliseconds(since: activeAt) >= AbandonedWrite.overdueMilliseconds else { return nil }
+            overdueUntil = .distantFuture
+            return activeAt
+        }
+
         mutating func noteStall(now: Instant) {
             suspectUntil = max(suspectUntil, now.advanced(byMilliseconds: AbandonmentWatch.suspicionMilliseconds))
         }
@@ -92,6 +101,7 @@ package struct AbandonmentWatch {
 
     private let isEnabled: Bool
     private let keepsPartialWritesOverdue: Bool
+    private let doubtsWritesAtClose: Bool
     private var suspectUntil = Instant(nanoseconds: 0)
     /// Every socket that has had no event since was empty then, or later.
     private var emptyAt = Instant(nanoseconds: 0)
@@ -102,6 +112,7 @@ package struct AbandonmentWatch {
 
     init(_ rules: ReplicationRules) {
         isEnabled = rules.dropsAbandonedWrites
+        doubtsWritesAtClose = rules.doubtsWritesAtClose
         keepsPartialWritesOverdue = rules.keepsPartialWritesOverdue
     }
 
@@ -125,6 +136,13 @@ package struct AbandonmentWatch {
     func noteConnected(_ storage: UnsafeMutablePointer<ClientSession.Storage>, at instant: Instant?, now: Instant) {
         // The kernel's clock may have paused in the worker's stall.
         storage.pointee.state.sentAfter = instant.map { now < suspectUntil ? min($0, emptyAt) : $0 } ?? emptyAt
+        storage.pointee.abandonment.noteConnected(at: storage.pointee.state.sentAfter)
+    }
+
+    /// See `DataPlane.noteClose`.
+    func noteClose(of storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) {
+        guard doubtsWritesAtClose, let since = storage.pointee.abandonment.noteClose(now: now) else { return }
+        storage.pointee.state.sentAfter = min(storage.pointee.state.sentAfter, since)
     }
 
     /// A `SessionState.sentAfter`, or nil if its age is unknown.

@@ -272,7 +272,6 @@ struct SessionDispatcher: ~Copyable {
                 storage,
                 isLastInput: entry.pointee.details.end == inputBytes,
                 isSuspect: responder.abandonment.isSuspect(storage, now: turn.now.instant),
-                mayBeRepeated: isAbandoned && !entry.pointee.details.format.quiet,
                 now: turn.now.instant
             )
         }

@@ -126,6 +126,7 @@ final class ClientConnection: EventHandler {
         }
         noteNoInput(worker)
         isPolled = true
+        if events.contains(.peerClosed) { worker.noteClose(of: session) }
         if events.contains(.readable) || events.contains(.peerClosed) {
             isReadable = true
             if mayRead, !worker.isPaused { read(worker, isClosing: events.contains(.peerClosed)) }

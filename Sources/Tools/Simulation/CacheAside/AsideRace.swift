@@ -16,6 +16,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case retry
     /// The same, but the first attempt waits behind other requests, and is read after the second.
     case overtaken
+    /// The refill is answered, but the reply is lost. Another thread may have missed before the client repeats it.
+    case lostReply, lostReplyAndMiss
     /// The primary crashes between the delete and the refill, or is paused during the miss.
     case newPrimary, missAtReplica
     /// The clients' node or gateway has a hot restart between the delete and the refill.
@@ -110,6 +112,9 @@ struct AsideRaceScript {
         case .lentConnection: refillLate(isDedicated: false) { update(on: first) }
         case .retry: retry()
         case .overtaken: overtake()
+        case .quietWrites: readBehindQuietWrites()
+        case .lostReply: loseReply {}
+        case .lostReplyAndMiss: loseReply { read(on: second) }
         case .newPrimary:
             refillLate {
                 update(on: other)
@@ -290,6 +295,34 @@ struct AsideRaceScript {
         store(value, on: second)
         read(on: other)
         world.settle(within: 60_000)
+    }
+
+    private func readBehindQuietWrites() {
+        let topology = world.nodes[0].process?.control.topology
+        let healthy = (0..<200).map { "healthy\($0)" }.first {
+            topology?.primaries[Slice.index(of: world.hash(of: $0))] == topology?.own
+        }
+        world.pause(1)
+        for _ in 0..<3 { first.sendQuietly("touch \(name) 0 noreply\r\n") }
+        let began = world.time
+        _ = ask("get \(healthy ?? name)\r\n", .values, on: first)
+        let milliseconds = (world.time - began) / 1_000_000
+        if milliseconds > 50 {
+            world.fail(.quality(.wait), "NEEDLESS WAIT: a read took \(milliseconds) ms behind noreply")
+        }
+        world.resume(1)
+        world.run(milliseconds: 100)
+        world.settle(within: 60_000)
+    }
+
+    private func loseReply(then body: () -> Void) {
+        read(on: first)
+        let value = query(isDedicated: false)
+        update(on: other)
+        store(value, on: first)
+        body()
+        store(value, on: second)
+        readAfterExpiry()
     }
 
     private func overtake() {

@@ -26,7 +26,7 @@ extension ReplicationControl {
         ReplicationControl("deletesLeaveMissesOpen", \.deletesLeaveMissesOpen, .freshRows, .lentConnection),
         ReplicationControl("doubtsAfterLostMisses", \.doubtsAfterLostMisses, .freshRows, .hotRestart),
         ReplicationControl("keepsMissesUntilAnswered", \.keepsMissesUntilAnswered, .freshRows, .retry),
-        ReplicationControl("doubtsAbandonedRefills", \.doubtsAbandonedRefills, .freshRows, .overtaken),
+        ReplicationControl("recognizesRepeatedRefills", \.recognizesRepeatedRefills, .freshRows, .lostReply),
         ReplicationControl("readsAwaitRefills", \.readsAwaitRefills, .noStampede, .crowd),
         ReplicationControl("requestsEndWaits", \.requestsEndWaits, .noNeedlessWait, .nextRequest),
         ReplicationControl("ownMissesSkipWaits", \.ownMissesSkipWaits, .noNeedlessWait, .ownMiss),

@@ -47,6 +47,7 @@ struct MissTable: ~Copyable {
     /// Each entry's tenant.
     private let owners: UnsafeMutablePointer<TenantShares.Index>
     private var shares = TenantShares()
+    private(set) var refills: RecentRefills
     /// `shares.victim` has no older entry than this; 0 if that is not known.
     private var victimCursor: Link = 0
     /// Connections that have closed recently, each at the place of its low bits.
@@ -75,6 +76,7 @@ struct MissTable: ~Copyable {
 
     init(capacity: Int) {
         self.capacity = capacity
+        refills = RecentRefills(capacity: capacity)
         entries = .allocate(capacity: capacity)
         owners = .allocate(capacity: capacity)
         bucketMask = 1 << (Int.bitWidth - (capacity - 1).leadingZeroBitCount) - 1
@@ -115,6 +117,7 @@ struct MissTable: ~Copyable {
         while oldest != 0, !isInWindow(self[oldest].newestAt) {
             expireOldest()
         }
+        refills.advance(to: self.now, windowMilliseconds: self.windowMilliseconds)
     }
 
     private mutating func expireOldest() {
@@ -169,6 +172,8 @@ struct MissTable: ~Copyable {
     func summarize(into summary: inout MissSummary) {
         let inheritedAt = inherited.keys.isEmpty ? 0 : inherited.at
         summary.lostAt = max(max(summary.lostAt, inheritedAt), max(lostAt ?? 0, droppedAt ?? 0))
+        summary.lostAt = max(summary.lostAt, refills.droppedAt)
+        summary.keys += refills.groups.map(Self.key)
         var link = oldest
         while link != 0 {
             summary.keys.append(Self.key(of: self[link].group))
@@ -283,6 +288,28 @@ struct MissTable: ~Copyable {
         if mayBeUpdate, reader != connection, count < capacity / 4, !isClosed(reader), !isTaken(group, from: reader) {
             insertClosed(group ^ UInt64(reader), connection: 0, bound: 0, owner: share)
         }
+    }
+
+    // MARK: - Repeated refills
+
+    mutating func note(_ refill: RecentRefills.Refill, id: UInt64, group: UInt64) {
+        refills.note(refill, id: id, group: group, now: now, windowMilliseconds: windowMilliseconds)
+    }
+
+    /// Combines the miss of a refill with that of an earlier one of the same value, which it may repeat.
+    ///
+    /// If it does, the miss is another thread's and must outlast this refill. A connection's own miss is taken for that only
+    /// if the earlier connection has closed, because the threads of a host often refill the same value.
+    mutating func match(
+        repeating earlier: RecentRefills.Refill,
+        or match: Match,
+        _ group: UInt64,
+        tenant: UInt32
+    ) -> Match {
+        if !match.isOwn || isClosed(earlier.connection) {
+            open(group, connection: Self.closedConnection, tenant: tenant, bound: match.bound, slack: 0)
+        }
+        return Match(bound: match.bound, oldestBound: Self.older(match.oldestBound, earlier.bound), isOwn: match.isOwn)
     }
 
     /// Bounds of one primary and epoch are ordered and close to each other. Of any other two, one is outdated,

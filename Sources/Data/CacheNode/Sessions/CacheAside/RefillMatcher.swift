@@ -122,14 +122,12 @@ struct RefillMatcher: ~Copyable {
     /// - Parameters:
     ///   - isLastInput: nothing follows it in the client's input, except a binary no-op.
     ///   - isSuspect: see `AbandonmentWatch`.
-    ///   - mayBeRepeated: it is a write whose client has given up waiting for the reply.
     @inline(__always)
     mutating func prepare(
         _ entry: UnsafeMutablePointer<BatchKey>,
         _ storage: Storage,
         isLastInput: Bool,
         isSuspect: Bool,
-        mayBeRepeated: Bool,
         now: Instant
     ) {
         preparedAt = now
@@ -146,7 +144,7 @@ struct RefillMatcher: ~Copyable {
                 entry.pointee.frame.cacheAside = .mayWait
             }
         } else if entry.pointee.frame.mayBeRefill || (verb == .delete && !rules.deletesLeaveMissesOpen) {
-            prepareWrite(entry, storage, isSuspect: isSuspect, mayBeRepeated: mayBeRepeated)
+            prepareWrite(entry, storage, isSuspect: isSuspect)
         }
     }
 
@@ -155,8 +153,7 @@ struct RefillMatcher: ~Copyable {
     private mutating func prepareWrite(
         _ entry: UnsafeMutablePointer<BatchKey>,
         _ storage: Storage,
-        isSuspect: Bool,
-        mayBeRepeated: Bool
+        isSuspect: Bool
     ) {
         guard covers(entry.pointee.frame.key, storage) else { return }
         let (hash, isStore) = (entry.pointee.hash, entry.pointee.frame.mayBeRefill)
@@ -168,30 +165,46 @@ struct RefillMatcher: ~Copyable {
         let (sentAt, doubts) = (hasStalled ? sentAfter.nanoseconds / 1_000_000 : .max, rules.doubtsAfterLostMisses)
         let (tenant, isSet) = (storage.pointee.state.tenant, entry.pointee.frame.verb == .set)
         let (mayBeUpdate, checksTaken) = (isSet && marksAddressMatches, isStore && rules.checksTakenMisses)
-        let mayBeOvertaken = mayBeRepeated && rules.doubtsAbandonedRefills
-        var isTaken = false
-        let (role, match): (CacheAsideRole, MissTable.Match?) = misses.withTable(
-            of: group,
-            windowMilliseconds: windowMilliseconds,
-            now: preparedAt
-        ) { table in
-            let match = table.match(group, connection: connection)
+        let id =
+            closesNow || !rules.recognizesRepeatedRefills
+            ? nil : RecentRefills.id(group: group, value: entry.pointee.frame.value)
+        var (isTaken, isRepeated) = (false, false)
+        func classify(_ table: inout MissTable) -> (role: CacheAsideRole, match: MissTable.Match?) {
+            var match = table.match(group, connection: connection)
             if match == nil, checksTaken, table.isTaken(group, from: connection) {
                 isTaken = true
                 if closesNow { table.close(group, connection: connection, bound: 0) }
                 return (.refill, nil)
             }
-            // The repetition may have come first, and closed the miss.
-            let isInDoubt = table.isInDoubt(group, tenant: tenant) || mayBeOvertaken
+            let earlier = id.map { table.refills[$0] } ?? .none
+            if case .found(let refill) = earlier, refill.connection != connection {
+                isRepeated = true
+                guard let open = match else {
+                    return (.refill, MissTable.Match(bound: refill.bound, oldestBound: refill.bound, isOwn: false))
+                }
+                match = table.match(repeating: refill, or: open, group, tenant: tenant)
+            }
+            let isInDoubt = table.isInDoubt(group, tenant: tenant)
             // Another connection's miss proves nothing if this one's own may be gone, and was older.
             if match?.isOwn != true, doubts {
                 if table.expiredAt > sentAt { return (.refill, nil) }
-                if isInDoubt || (match == nil && table.hasMarker(group)) { return (.unmatched, match) }
+                if isInDoubt || earlier == .unknown || (match == nil && table.hasMarker(group)) {
+                    return (.unmatched, match)
+                }
             }
             guard let match else { return (.none, nil) }
             if closesNow { table.close(group, connection: connection, bound: match.bound, mayBeUpdate: mayBeUpdate) }
             if mayBeUpdate, !match.isOwn { return (.refillByAddress, match) }
             return (isInDoubt && doubts ? .refillInDoubt : .refill, match)
+        }
+        let (role, match) = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: preparedAt) {
+            let (role, match) = classify(&$0)
+            // A repetition does not renew the entry, or a value that is refilled often would keep its oldest bound for ever.
+            if let id, !isRepeated, role != .none, role != .unmatched {
+                let oldest = match?.oldestBound ?? 0
+                $0.note(RecentRefills.Refill(connection: connection, bound: oldest), id: id, group: group)
+            }
+            return (role, match)
         }
         guard isStore, role != .none else { return }
         entry.pointee.frame.cacheAside = role
@@ -199,7 +212,7 @@ struct RefillMatcher: ~Copyable {
         // Either this `set` or the one that took its miss is an update. As a delete, it is right in both cases.
         if isTaken, isSet { entry.pointee.frame.exptime = -1 }
         if let bound = storage.pointee.refills.doubleChecks.noteRefill(hash, isOwnSet: isSet && match?.isOwn == true),
-            rules.recognizesDoubleChecks
+            rules.recognizesDoubleChecks, !isRepeated
         {
             entry.pointee.frame.oldestBound = bound
         }
