@@ -167,7 +167,7 @@ let package = Package(
             "Tools/henge-sim",
             [
                 "CFewSlices", "ClusterCore", "ClusterLog", "ClusterLogSimulation", "Membership", "MembershipSimulation",
-                "PeerProtocol", "Simulation",
+                "PeerProtocol", "Release", "Simulation",
                 argumentParser,
             ]
         ),

@@ -52,14 +52,14 @@ import Testing
             keys: [key],
             timeoutMilliseconds: timeout
         )
-        return world.grant(.errorInFault, to: request)
+        return world.excuse(for: request)
     }
 
     @Test(.slow) func `a fault excuses errors at its node and for its slices, and all only without a quorum`() throws {
         let (world, ownKey, otherKey) = try settledWorld()
         world.pause(3)
-        #expect(excuse(ownKey, at: 0, in: world) == .errorInFault)
-        #expect(excuse(otherKey, at: 3, in: world) == .errorInFault)
+        #expect(excuse(ownKey, at: 0, in: world) == .unservedInFault)
+        #expect(excuse(otherKey, at: 3, in: world) == .unservedInFault)
         #expect(excuse(otherKey, at: 0, in: world) == nil)
         for index in [1, 2] { world.pause(index) }
         #expect(world.cause(of: FailedRequest(sentAt: world.time, coordinator: world.nodes[0], keys: [])) == .fault)
@@ -73,7 +73,7 @@ import Testing
         #expect(excuse(ownKey, at: 0, timeout: 100, in: world) == .shortTimeout)
         #expect(excuse(otherKey, at: 0, timeout: 100, in: world) == nil)
         world.stop(2)
-        #expect(excuse(ownKey, at: 0, in: world) == .errorInFault)
+        #expect(excuse(ownKey, at: 0, in: world) == .unservedInFault)
     }
 
     @Test(.slow, arguments: [false, true])
@@ -104,15 +104,15 @@ import Testing
 
     @Test func `a failed delete excuses only the loss of an item that was written during its retries`() {
         var removals = LateRemovals()
-        removals.add(7, .failedDelete, from: source, at: 0)
-        #expect(removals.excuse(for: 7, storedAt: 5 * Self.second) == .failedDelete)
+        removals.add(7, from: source, at: 0)
+        #expect(removals.excuse(for: 7, storedAt: 5 * Self.second) == .lateRemoval)
         #expect(removals.excuse(for: 7, storedAt: 6 * Self.second) == nil)
     }
 
     @Test(arguments: [false, true])
     func `a paused coordinator prolongs the retries of a delete`(isPaused: Bool) {
         var removals = LateRemovals()
-        removals.add(7, .failedDelete, from: source, at: 0)
+        removals.add(7, from: source, at: 0)
         removals.advance(to: 4 * Self.second) { _ in isPaused }
         #expect((removals.excuse(for: 7, storedAt: 7 * Self.second) != nil) == isPaused)
     }
@@ -124,8 +124,7 @@ import Testing
         world.judge(get, .error("SERVER_ERROR busy; try again"), world.clients[0])
         world.judgeMiss(of: "r1", .stored(1), get, at: nil)
         #expect(world.failures.count == (isCalm ? 2 : 0))
-        #expect(world.history.excuses[.errorInFault] == (isCalm ? 0 : 1))
-        #expect(world.history.excuses[.readTimeout] == (isCalm ? 0 : 1))
+        #expect(world.history.excuses[.unservedInFault] == (isCalm ? 0 : 2))
     }
 
     @Test func `a fault excuses neither a prompt miss nor a slow refusal of an item that it has not cost`() {

@@ -81,7 +81,7 @@ import Testing
     @Test func `a failed delete excuses the miss of its key until the next write`() {
         for key in [1, 2] { _ = write(key, from: 1, to: 10) }
         history.lost(Command(kind: .delete(1, write: history.beginDelete(1, at: 20)), invoked: 20), at: 30)
-        #expect(expectation(of: 1, at: 40) == .absent(.failedDelete))
+        #expect(expectation(of: 1, at: 40) == .absent(.lateRemoval))
         #expect(expectation(of: 2, at: 40) == .stored(1))
         _ = write(1, from: 50, to: 60)
         #expect(expectation(of: 1, at: 70) == .stored(50))

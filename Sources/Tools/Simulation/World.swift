@@ -44,7 +44,11 @@ package struct WorldOptions: Sendable {
     package var clients = 8
     /// Clients that request keys that do not exist yet; see `Race`.
     package var racers = 0
-    package var skewMilliseconds: Int64 = 5000
+    /// Each wall clock is off by up to so much.
+    package var skewMilliseconds = Self.skewMillisecondsMax
+    static let skewMillisecondsMax: Int64 = 5000
+    /// Whether the faults are random, so that `QualityRule` has to say when a check applies.
+    package var isDrawn = false
     package var rereplicationDelayMilliseconds: UInt64 = 5000
     /// The rules that all nodes follow.
     package var rules = NodeRules()
@@ -80,7 +84,11 @@ package final class World {
     package internal(set) var trace: UInt64 = 0
     package internal(set) var events: UInt64 = 0
     /// What went wrong, in the order in which it was found.
-    package internal(set) var failures: [String] = []
+    package private(set) var findings: [Finding] = []
+    /// The quality checks that have applied.
+    var judged: Set<QualityCheck> = []
+    var quality = QualityRule()
+    var crashes = CrashWatch()
     package internal(set) var lines: [String] = []
     /// Prints each line as it comes, if set.
     package var onLine: ((String) -> Void)?
@@ -158,12 +166,19 @@ package final class World {
         return nodes.count - 1
     }
 
-    /// Whether further failures are ignored.
-    var hasFailedOften: Bool { failures.count >= 20 }
+    /// The texts of the findings.
+    package var failures: [String] { findings.map(\.text) }
 
-    func fail(_ text: String) {
-        guard !hasFailedOften else { return }
-        failures.append(text)
+    var hasFatalFinding: Bool { findings.contains(where: \.isFatal) }
+
+    func fail(_ text: String) { fail(.safety, text) }
+
+    func fail(_ kind: Finding.Kind, _ text: String) {
+        // Random faults can keep any step from preparing its check.
+        if kind == .setUp, options.isDrawn { return log("NOT JUDGED " + text) }
+        if case .quality(let check) = kind { judged.insert(check) }
+        guard findings.count(where: { $0.kind == kind }) < (kind == .safety ? 20 : 3) else { return }
+        findings.append(Finding(kind: kind, text: text))
         log("FAILURE " + text)
     }
 

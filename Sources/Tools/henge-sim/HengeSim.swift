@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterCore
 import Glibc
+import Release
 import Simulation
 
 /// Runs simulated clusters. Exits with 0 if nothing failed, with 1 if something did.
@@ -74,6 +75,12 @@ struct Cluster: ParsableCommand {
     )
     var schedule: Schedule?
 
+    @Option(help: "Run each schedule so many times: shifted by milliseconds, and with other workloads.")
+    var variants = 1
+
+    @Flag(help: "Reduce a failing schedule to the steps and options that its first finding needs in some variant.")
+    var shrink = false
+
     @Flag(help: "Print the fault schedules without running them.")
     var printSchedule = false
 
@@ -109,6 +116,7 @@ struct Cluster: ParsableCommand {
                 "--nodes must be from 6 to \(Scenario.nodesMax), and applies only to random schedules"
             )
         }
+        if !(1...1000).contains(variants) { throw ValidationError("--variants must be from 1 to 1000") }
         if let zones, zones < 0 { throw ValidationError("--zones must not be negative") }
         if let gateways, gateways < 0 { throw ValidationError("--gateways must not be negative") }
         if let clientTimeout, !Load.timeoutMillisecondsRange.contains(clientTimeout) {
@@ -153,7 +161,10 @@ struct Cluster: ParsableCommand {
                 continue
             }
             for scenario in chosen {
-                if run(scenario, seed, &excuses) { passed += 1 } else { failed += 1 }
+                for variant in (0..<variants).map(Schedule(scenario, seed: seed).variant) {
+                    if run(variant, &excuses) { passed += 1 } else { failed += 1 }
+                    if shrink, failed > 0 { throw ExitCode.failure }
+                }
             }
         }
         if printSchedule { return }
@@ -162,18 +173,19 @@ struct Cluster: ParsableCommand {
         if failed > 0 { throw ExitCode.failure }
     }
 
-    private func run(_ scenario: Scenario, _ seed: UInt64, _ excuses: inout ExcuseCounts) -> Bool {
-        if course.log { print(Schedule(scenario, seed: seed).text) }
+    private func run(_ schedule: Schedule, _ excuses: inout ExcuseCounts) -> Bool {
+        let (scenario, seed) = (schedule.scenario, schedule.seed)
+        if course.log { print(schedule.text) }
         let rules = without?.control.rules ?? NodeRules()
         let clock = ContinuousClock()
         let began = clock.now
         var outcome = scenario.run(seed: seed, rules: rules, isLogging: course.log, onLine: { print($0) })
         if course.twice, scenario.run(seed: seed, rules: rules).trace != outcome.trace {
-            outcome.failures.append("the second run had another trace")
+            outcome.findings.append(Finding(text: "the second run had another trace"))
         }
         let took = began.duration(to: clock.now)
         excuses.add(outcome.excuses)
-        let isGood = outcome.failures.isEmpty
+        let isGood = outcome.findings.isEmpty
         let rows = outcome.rows.map { " \($0.reads) cache-aside reads, \($0.staleReads) stale, \($0.queries) queries," }
         let disk = outcome.disk.map { " \($0.reads) disk reads, \($0.writtenBytes >> 10) KiB written," }
         print(
@@ -182,7 +194,18 @@ struct Cluster: ParsableCommand {
                 + " \(outcome.misses) misses,\(rows ?? "")\(disk ?? "")"
                 + " trace \(String(outcome.trace, radix: 16)), took \(took)"
         )
-        for failure in outcome.failures { print("     \(failure)") }
+        if scenario.isDrawn {
+            let judged = QualityCheck.allCases.filter(outcome.judged.contains).map(\.rawValue)
+            print("     judged: \(judged.joined(separator: " "))")
+        }
+        for finding in outcome.findings { print("     \(finding)") }
+        if let first = outcome.findings.first(where: \.isFatal) ?? outcome.findings.first {
+            print("     commit \(Release.commit); --schedule '\(schedule.text)'")
+            if shrink {
+                let shrinker = ScheduleShrinker(rules: rules, variantCount: variants) { $0.check == first.check }
+                print("     shrunk: --schedule '\(shrinker.shrink(schedule).text)'")
+            }
+        }
         // Flush, so that each result appears at once even in a pipe.
         fflush(nil)
         return isGood

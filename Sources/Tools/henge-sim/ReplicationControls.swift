@@ -1,6 +1,5 @@
 import ArgumentParser
 import Glibc
-import MembershipSimulation
 import Simulation
 
 /// Verifies that the checks fail when a replication rule is disabled.
@@ -62,7 +61,7 @@ struct ReplicationControls: ParsableCommand {
         let schedule = try Schedule(self.schedule ?? control.scheduleText)
         var otherFailure: String?
         for seed in schedule.seed..<(schedule.seed + ReplicationControl.loadCount) {
-            let without = schedule.scenario.run(seed: seed, rules: control.rules)
+            let without = schedule.scenario.run(seed: seed, rules: control.rules, endsAt: control.isProved)
             otherFailure = otherFailure ?? without.failures.first.map { "seed \(seed) fails otherwise: \($0)" }
             guard let failure = without.failures.first(where: { control.invariant.isBroken(by: $0) }) else { continue }
             let with = schedule.scenario.run(seed: seed)
@@ -77,20 +76,15 @@ struct ReplicationControls: ParsableCommand {
 
     /// Draws schedules until one breaks the invariant without the rule, and leaves out the steps that it does not need.
     private func find(_ control: ReplicationControl) -> Bool {
-        func isBroken(_ schedule: Schedule) -> Bool {
-            let without = schedule.scenario.run(seed: schedule.seed, rules: control.rules)
-            return without.failures.contains { control.invariant.isBroken(by: $0) }
-                && schedule.scenario.run(seed: schedule.seed).failures.isEmpty
-        }
         let range = seeds?.range ?? 1...200
         for seed in range {
             var schedule = Schedule(.random(seed: seed, links: true), seed: seed)
             schedule.scenario.reads = control.reads
-            guard isBroken(schedule) else { continue }
-            var shrinker = GossipShrinker(runsMax: 50)
-            let steps = shrinker.shrink(schedule.scenario.steps.count) { schedule.keeping($0).map(isBroken) ?? false }
-                .steps
-            report(control, true, "seed \(seed): \((schedule.keeping(steps) ?? schedule).text)")
+            let without = schedule.scenario.run(seed: seed, rules: control.rules, endsAt: control.isProved)
+            guard without.findings.contains(where: control.isProved), schedule.scenario.run(seed: seed).findings.isEmpty
+            else { continue }
+            let shrinker = ScheduleShrinker(rules: control.rules, variantCount: 1, isSought: control.isProved)
+            report(control, true, "seed \(seed): \(shrinker.shrink(schedule).text)")
             return true
         }
         report(control, false, "not broken in \(range.count) seeds")

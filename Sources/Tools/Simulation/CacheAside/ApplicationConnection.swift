@@ -12,8 +12,6 @@ final class ApplicationConnection {
 
     /// From a reply or a close until the thread that waited for it runs.
     private static let wakeNanoseconds: UInt64 = 20_000
-    /// The deadline of a write with `noreply`.
-    private static let quietWriteNanoseconds: UInt64 = 5_000_000_000
 
     private unowned let world: World
     let machine: SimulatedNode
@@ -22,8 +20,6 @@ final class ApplicationConnection {
     private var isOpen = false
     /// Sent and not answered, oldest first.
     private var requests: [Request] = []
-    /// The keys of the requests without a reply that may still be pending.
-    private var quietWrites: [(key: String, sentAt: UInt64)] = []
     private var isTimerSet = false
 
     init(
@@ -49,12 +45,8 @@ final class ApplicationConnection {
         setTimer()
     }
 
-    /// Sends a write of that key with `noreply`.
-    func sendQuietly(_ text: String, key: String) {
-        guard write(text) else { return }
-        quietWrites.removeAll { $0.sentAt + Self.quietWriteNanoseconds < world.time }
-        quietWrites.append((key, world.time))
-    }
+    /// Sends a write with `noreply`.
+    func sendQuietly(_ text: String) { _ = write(text) }
 
     /// Returns false if the node takes no request.
     private func write(_ text: String) -> Bool {
@@ -64,15 +56,11 @@ final class ApplicationConnection {
             isOpen = true
         }
         // There is no process between the two programs of a hot restart.
-        if let process = client.process {
-            if process.drainFinished {
-                if isIdle { close() }
-                return false
-            }
-            world.noteEmptySocket(of: client, process)
+        if client.process?.drainFinished == true {
+            if isIdle { close() }
+            return false
         }
-        client.input += text.utf8
-        world.schedule(.clientInput(client, life: client.life), after: 1000)
+        world.transmit(text, from: client)
         return true
     }
 
@@ -90,7 +78,7 @@ final class ApplicationConnection {
             if case .error(let text) = answer {
                 world.monitor.errors += 1
                 let failed = failed(request, timeoutMilliseconds: world.options.load.writeTimeoutMilliseconds)
-                world.judgeFailure(.errorInFault, failed, "\(machine.name) replied \(text) for \(failed.keys ?? [])")
+                world.judgeFailure(failed, "\(machine.name) replied \(text) for \(failed.keys ?? [])")
             }
             world.after(Self.wakeNanoseconds) { request.then(answer) }
         }
@@ -100,7 +88,7 @@ final class ApplicationConnection {
     func noteClosed() {
         isOpen = false
         for request in requests { world.after(Self.wakeNanoseconds) { request.then(nil) } }
-        (requests, quietWrites) = ([], [])
+        requests = []
     }
 
     private func failed(_ request: Request, timeoutMilliseconds: UInt64?) -> FailedRequest {
@@ -126,23 +114,16 @@ final class ApplicationConnection {
             if timeoutNanoseconds >= patience, let process = client.process, !process.isPaused,
                 world.time - process.resumedAt > patience
             {
-                world.fail("an application got no answer from \(machine.name) in 12 s")
+                world.fail(.liveness, "an application got no answer from \(machine.name) in 12 s")
             }
             world.log("client \(client.index) times out at \(machine.name)")
-            var failed = failed(oldest, timeoutMilliseconds: timeoutNanoseconds / 1_000_000)
-            if client.isWorkerShortOfMemory { failed.keys = nil }
-            // A node reads no further requests while earlier ones use up the connection's share of the memory.
-            if client.session?.hasRoom == false { failed.keys? += quietWrites.map(\.key) }
-            if oldest.form != .line, world.grant(.clientTimeout, to: failed) == nil,
+            let failed = failed(oldest, timeoutMilliseconds: timeoutNanoseconds / 1_000_000)
+            if oldest.form != .line, world.excuse(for: failed) == nil,
                 world.applications?.mayWait(nanoseconds: timeoutNanoseconds) == true
             {
-                world.history.use(.refillWait)
+                world.history.use(.shortTimeout)
             } else {
-                world.judgeFailure(
-                    .clientTimeout,
-                    failed,
-                    "an application timed out at \(machine.name) for \(failed.keys ?? [])"
-                )
+                world.judgeFailure(failed, "an application timed out at \(machine.name) for \(failed.keys ?? [])")
             }
             close()
         }

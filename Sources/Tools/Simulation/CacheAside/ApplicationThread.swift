@@ -122,27 +122,31 @@ final class ApplicationThread {
         store(miss, isAdd: varies(oneIn: 4), then: next)
     }
 
-    private func store(_ miss: Miss, isAdd: Bool, then: @escaping () -> Void) {
+    /// - Parameter repeated: the value of an attempt that got no reply.
+    private func store(_ miss: Miss, isAdd: Bool, repeated: Int? = nil, then: @escaping () -> Void) {
         // A node with a new data directory is another node, where nothing is promised.
         let isSameNode = host.machine.id == miss.node || world.gatewayMachines.contains { $0 === host.machine }
         guard isSameNode, !applications.isLate(missedAt: miss.sentAt) else { return then() }
         let connection = host.connection(for: number)
         if connection !== miss.connection || connection.life != miss.life { miss.overlap.hasMoved = true }
-        let value = applications.rows.begin(
-            RowHistory.Refill(
-                key: miss.key,
-                version: miss.version,
-                missedAt: miss.sentAt,
-                overlap: miss.overlap,
-                isDedicated: host.style == .dedicated,
-                isGuarded: miss.pattern == .queryAfterMiss
+        if let repeated { applications.rows.noteRepeated(repeated) }
+        let value =
+            repeated
+            ?? applications.rows.begin(
+                RowHistory.Refill(
+                    key: miss.key,
+                    version: miss.version,
+                    missedAt: miss.sentAt,
+                    overlap: miss.overlap,
+                    isDedicated: host.style == .dedicated,
+                    isGuarded: miss.pattern == .queryAfterMiss
+                )
             )
-        )
         let (key, data) = (RowHistory.name(miss.key), "\(value)")
         var text = "\(isAdd ? "add" : "set") \(key) 0 0 \(data.utf8.count)"
-        if !isAdd, varies(oneIn: 6) {
+        if !isAdd, repeated == nil, varies(oneIn: 6) {
             world.log("\(name) sends refill \(value): \(text) noreply")
-            connection.sendQuietly("\(text) noreply\r\n\(data)\r\n", key: key)
+            connection.sendQuietly("\(text) noreply\r\n\(data)\r\n")
             return then()
         }
         if !isAdd, varies(oneIn: 6) { text = "ms \(key) \(data.utf8.count)" }
@@ -153,7 +157,7 @@ final class ApplicationThread {
             // Libraries repeat a write after a timeout or a close.
             guard let answer else {
                 return world.after(Self.retryMilliseconds * 1_000_000) { [self] in
-                    store(miss, isAdd: isAdd, then: then)
+                    store(miss, isAdd: isAdd, repeated: value, then: then)
                 }
             }
             guard case .line = answer else { return then() }

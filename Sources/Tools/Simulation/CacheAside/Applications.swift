@@ -74,7 +74,7 @@ final class Applications {
         }
         let limit = 2 * World.clientPatienceMilliseconds
         if !world.run(atMostMilliseconds: limit, until: { threadCount == 0 }) {
-            world.fail("\(threadCount) application threads wait for ever")
+            world.fail(.liveness, "\(threadCount) application threads wait for ever")
         }
         func hasWaitingRead(_ process: Process) -> Bool {
             zip(process.workers, process.threads.dropFirst()).contains {
@@ -82,7 +82,7 @@ final class Applications {
             }
         }
         if !world.run(atMostMilliseconds: limit, until: { !coordinators.contains(where: hasWaitingRead) }) {
-            world.fail("a read waits for a refill for ever")
+            world.fail(.liveness, "a read waits for a refill for ever")
         }
     }
 
@@ -104,7 +104,9 @@ final class Applications {
         }
         onSince = onSince ?? adoptionTime { $0.isProtecting }
         holdOffSince = holdOffSince ?? adoptionTime { $0.holdOffMilliseconds > 0 }
-        if load.threads > 0, crowdCalmSince != world.monitor.calmSince, promisesFewQueries(since: world.time) {
+        if load.threads > 0, crowdCalmSince != world.monitor.calmSince, promisesFewQueries(since: world.time),
+            world.applies(.stampede, since: world.time)
+        {
             crowdCalmSince = world.monitor.calmSince
             startCrowd(of: Self.crowdCount) {}
         }
@@ -184,8 +186,11 @@ final class Applications {
                 host.closeAll()
                 (left, queries, threadCount) = (left - 1, queries + thread.queries, threadCount - 1)
                 guard left == 0 else { return }
-                if queries > 2, promisesFewQueries(since: began) {
-                    world.fail("STAMPEDE: \(count) readers of \(RowHistory.name(key)) made \(queries) queries")
+                if promisesFewQueries(since: began), world.applies(.stampede, since: began), queries > 2 {
+                    world.fail(
+                        .quality(.stampede),
+                        "STAMPEDE: \(count) readers of \(RowHistory.name(key)) made \(queries) queries"
+                    )
                 }
                 then()
             }
@@ -206,7 +211,7 @@ final class Applications {
 
     /// Checks a read that has just been answered. `value` is nil for a miss.
     func judge(_ key: Int, _ value: String?, sentAt: UInt64) {
-        let clockError = world.monitor.hasHadClockFault ? world.expiryTolerance : 0
+        let clockError = world.quality.hasClockFault(since: sentAt) ? world.expiryTolerance : 0
         let promises = RowHistory.Promises(
             since: max(onSince ?? .max, world.oneClusterSince),
             windowNanoseconds: windowNanoseconds,
@@ -219,8 +224,10 @@ final class Applications {
         if let failure = rows.read(key, value, during: sentAt...world.time, promises) { world.fail(failure) }
         if rows.staleReads > staleReads { world.log("refill \(value ?? "") of \(RowHistory.name(key)) is stale") }
         let milliseconds = (world.time - sentAt) / 1_000_000
-        if milliseconds > load.waitMilliseconds + Self.readMillisecondsMax, isPrompt(since: sentAt) {
-            world.fail("LONG WAIT: a read of \(RowHistory.name(key)) took \(milliseconds) ms")
+        if isPrompt(since: sentAt), world.applies(.wait, since: sentAt),
+            milliseconds > load.waitMilliseconds + Self.readMillisecondsMax
+        {
+            world.fail(.quality(.wait), "LONG WAIT: a read of \(RowHistory.name(key)) took \(milliseconds) ms")
         }
     }
 

@@ -28,6 +28,8 @@ package enum AsideRace: String, CaseIterable, Sendable {
     case failedDelete, failedSet
     /// A delete fails after the refills of other keys have filled the list of kept deletes.
     case failedRefills
+    /// Several `noreply` writes wait for a dead primary, and a read of another node's key follows them.
+    case quietWrites
     /// Fifty readers miss one key.
     case crowd
     /// A read need not wait: another request follows it, its own connection has the open miss, the refilling client
@@ -258,7 +260,7 @@ struct AsideRaceScript {
             world.run(milliseconds: 1100)
         }
         if case .values(let values) = ask("get \(name)\r\n", .values, on: other), values.isEmpty {
-            world.fail("STAMPEDE: \(name) has expired after each of \(rounds) refills")
+            world.fail(.quality(.stampede), "STAMPEDE: \(name) has expired after each of \(rounds) refills")
         }
     }
 
@@ -333,7 +335,7 @@ struct AsideRaceScript {
         world.run(milliseconds: 200)
         world.pause(1)
         // A connection's writes of one slice go to the primary one at a time. A reply would reset the connection.
-        for _ in 0..<8 { first.sendQuietly("touch \(name) 0 noreply\r\n", key: name) }
+        for _ in 0..<8 { first.sendQuietly("touch \(name) 0 noreply\r\n") }
         first.send(request("add", value), expecting: .line) { _ in }
         world.run(milliseconds: Load.timeoutMillisecondsRange.lowerBound)
         first.close()
@@ -392,7 +394,7 @@ struct AsideRaceScript {
             (answer, isDone) = ($0, true)
         }
         wait { isDone }
-        guard case .error = answer else { return world.fail("an update has not failed in an outage") }
+        guard case .error = answer else { return world.fail(.setUp, "an update has not failed in an outage") }
         if !isRefilledFirst {
             // The kept delete spares this newer refill, which the first reader's must not replace.
             let later = ApplicationConnection(world, to: world.nodes[1], address: applications.newSeed())
@@ -415,7 +417,7 @@ struct AsideRaceScript {
         var isAnswered = false
         second.send("get \(name)\r\n", expecting: .values) { _ in isAnswered = true }
         world.run(milliseconds: Self.promptMilliseconds)
-        if isAnswered { world.fail("a read of \(name) has not waited for its refill") }
+        if isAnswered { world.fail(.setUp, "a read of \(name) has not waited for its refill") }
         body()
         expectPrompt { wait { isAnswered } }
     }
@@ -425,7 +427,7 @@ struct AsideRaceScript {
         body()
         let milliseconds = (world.time - began) / 1_000_000
         guard milliseconds > Self.promptMilliseconds else { return }
-        world.fail("NEEDLESS WAIT: a read of \(name) waited for \(milliseconds) ms")
+        world.fail(.quality(.wait), "NEEDLESS WAIT: a read of \(name) waited for \(milliseconds) ms")
     }
 
     // MARK: - Requests
@@ -491,7 +493,7 @@ struct AsideRaceScript {
         wait { isDone }
         let outcome = "\(text.prefix { !$0.isNewline }): \(answer.map { "\($0)" } ?? "no reply")"
         switch answer {
-        case nil, .error: world.fail("a race cannot go on after \(outcome)")
+        case nil, .error: world.fail(.setUp, "a race cannot go on after \(outcome)")
         default: world.log(outcome)
         }
         return answer

@@ -44,7 +44,7 @@ final class ReferenceLoad {
         let limit = reads * 2 * Self.intervalNanoseconds / 1_000_000 + 2 * World.clientPatienceMilliseconds
         if !world.run(atMostMilliseconds: limit, until: { isSent && threads.allSatisfy { $0.count == $0.idle.count } })
         {
-            world.fail("the reference load has not ended")
+            world.fail(.liveness, "the reference load has not ended")
         }
         for host in hosts { host.closeAll() }
     }

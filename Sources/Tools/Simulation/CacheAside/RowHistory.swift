@@ -105,6 +105,9 @@ struct RowHistory {
         )
     }
 
+    /// Its client sends it again, so it may be stored anew.
+    mutating func noteRepeated(_ number: Int) { refills[number].storedBy = .max }
+
     mutating func noteStored(_ number: Int, by time: UInt64) {
         refills[number].storedBy = min(refills[number].storedBy, time)
     }

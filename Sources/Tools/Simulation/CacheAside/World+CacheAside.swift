@@ -43,7 +43,7 @@ extension World {
     func run(_ race: AsideRace) {
         let isReady = run(atMostMilliseconds: 5000) { isCalm(since: time) }
         guard isReady, let script = applications.flatMap(AsideRaceScript.init) else {
-            return fail("'race \(race)' needs a settled cluster of three nodes")
+            return fail(.setUp, "'race \(race)' needs a settled cluster of three nodes")
         }
         script.run(race)
     }

@@ -5,9 +5,8 @@ package enum Excuse: String, CaseIterable, Sendable {
     case deleted = "miss: the key was deleted"
     case expired = "miss: the item may have expired"
     case flushed = "miss: the item was flushed"
-    case failedDelete = "miss: a delete of the key has failed, and may have been executed"
-    case abandonedWrite = "miss: an abandoned write may have deleted the key"
-    case oversizedWrite = "miss: a later value of the key may have found no room"
+    case lateRemoval = "miss: a failed delete or an abandoned write may have deleted the key"
+    case noRoom = "miss or error: a large value of the key found no room"
 
     // Misses of items that the cluster has lost.
     case evicted = "miss: a node has evicted the item for lack of room"
@@ -19,18 +18,10 @@ package enum Excuse: String, CaseIterable, Sendable {
     case missInSplit = "miss: both sides of a split were serving"
 
     // Requests that were not served.
-    case readTimeout = "miss: the read timed out during a fault that affects its slice or node"
-    case slowDisk = "miss: the read timed out on a slow disk of the key's slice"
-    case outage = "miss: the key's slice had been out of reach for longer than a failover takes"
-    case cutOffGateway = "miss: a fault had cut the gateway off"
-    case errorInFault = "error: a request failed during a fault that affects its slice or node"
-    case clientTimeout = "error: a client gave up during a fault that affects its slice or node"
-    case shortTimeout = "error: a timeout below 0.5 s ran out while a planned change moved the slice or paused the node"
-    case refillWait = "error: a client's timeout is too short for cache-aside.wait"
-    case noRoom = "error: a large value found no room"
+    case unservedInFault = "miss or error: a fault has affected the request's slice, node or disk"
+    case shortTimeout = "error: a timeout was too short for a planned change, or for cache-aside.wait"
 
     case staleInSplit = "stale: both sides of a split were serving"
-    case doubtfulDelete = "stale: a kept delete has spared an item whose age was in doubt"
     case droppedDelete = "stale: below cluster version 4, a failed delete was dropped and counted"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
 }

@@ -337,8 +337,8 @@ final class History {
             let isOversized = other.isLarge && other.acknowledged == .max
             guard other.isDelete || isOversized || other.expiresAt < time + tolerance, end(of: other) >= store.invoked
             else { continue }
-            if other.isDelete { return .absent(other.failedAt == .max ? .deleted : .failedDelete) }
-            return .absent(isOversized ? .oversizedWrite : .expired)
+            if other.isDelete { return .absent(other.failedAt == .max ? .deleted : .lateRemoval) }
+            return .absent(isOversized ? .noRoom : .expired)
         }
         return expectation(of: "r\(key)", storedAt: store.invoked)
     }

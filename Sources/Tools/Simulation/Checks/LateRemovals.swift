@@ -9,21 +9,15 @@ struct LateRemovals {
         var client: Int
     }
 
-    private struct Removal {
-        var excuse: Excuse
-        /// Until when an attempt may be sent.
-        var retriedUntil: UInt64
-    }
-
     /// A request's 5 s, by the slowest clock.
     static let retryNanoseconds: UInt64 = 5_500_000_000
 
-    /// By the key's hash. Looked up only.
-    private var removals: [UInt64: Removal] = [:]
+    /// Until when an attempt may be sent, by the key's hash. Looked up only.
+    private var retriedUntil: [UInt64: UInt64] = [:]
     private var retried: [(hash: UInt64, source: Source, until: UInt64)] = []
 
-    mutating func add(_ hash: UInt64, _ excuse: Excuse, from source: Source, at time: UInt64) {
-        removals[hash] = Removal(excuse: excuse, retriedUntil: time + Self.retryNanoseconds)
+    mutating func add(_ hash: UInt64, from source: Source, at time: UInt64) {
+        retriedUntil[hash] = time + Self.retryNanoseconds
         retried.append((hash, source, time + Self.retryNanoseconds))
     }
 
@@ -32,11 +26,11 @@ struct LateRemovals {
         retried.removeAll { $0.until < time }
         for index in retried.indices where isHeldUp(retried[index].source) {
             retried[index].until = time + Self.retryNanoseconds
-            removals[retried[index].hash]?.retriedUntil = retried[index].until
+            retriedUntil[retried[index].hash] = retried[index].until
         }
     }
 
     func excuse(for hash: UInt64, storedAt: UInt64) -> Excuse? {
-        removals[hash].flatMap { storedAt <= $0.retriedUntil ? $0.excuse : nil }
+        retriedUntil[hash].flatMap { storedAt <= $0 ? .lateRemoval : nil }
     }
 }

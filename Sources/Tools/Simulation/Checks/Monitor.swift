@@ -31,7 +31,6 @@ struct Monitor {
     var calmSince: UInt64 = 0
     /// A step has begun a fault or a planned change since then.
     var isDisturbed = false
-    var hasHadClockFault = false
     /// When the sides of a split brain were last seen apart.
     var apartAt: UInt64 = 0
     /// The cluster has settled with three members or more.
@@ -102,10 +101,10 @@ extension World {
     func checkInvariants() {
         if areReplicasExhausted { monitor.isLossAllowed = true }
         watchFaultScope()
-        DeleteBatch.watchClock(in: self)
         monitor.looks += 1
         if monitor.looks.isMultiple(of: 10) {
             watch.look()
+            if isWorkloadRunning { _ = applies(.noCause, since: time) }
             advanceRemovals()
             for process in processes where process.isAlive { watchFalseMisses(at: process) }
             if isCalm(since: time) { history.noteCalm(at: time) }
@@ -181,9 +180,9 @@ extension World {
     func checkTimes(_ limit: UInt64) {
         let bare = monitor.bareSince.filter { $0 != 0 }.min().map { (time - $0) / 1_000_000 } ?? 0
         let longest = max(bare, monitor.longestBareMilliseconds)
-        if longest > limit { fail("P6: a slice had no holder for \(longest) ms, more than \(limit)") }
+        if longest > limit { fail(.quality(.wait), "P6: a slice had no holder for \(longest) ms, more than \(limit)") }
         if monitor.longestWriteMilliseconds > limit {
-            fail("P6: a write took \(monitor.longestWriteMilliseconds) ms, more than \(limit)")
+            fail(.quality(.wait), "P6: a write took \(monitor.longestWriteMilliseconds) ms, more than \(limit)")
         }
     }
 
@@ -191,7 +190,7 @@ extension World {
     func checkReadTimes(_ limit: UInt64) {
         log("the slowest read took \(monitor.longestReadMilliseconds) ms")
         guard monitor.longestReadMilliseconds > limit else { return }
-        fail("SLOW READ: a read took \(monitor.longestReadMilliseconds) ms, more than \(limit)")
+        fail(.quality(.wait), "SLOW READ: a read took \(monitor.longestReadMilliseconds) ms, more than \(limit)")
     }
 
     /// Finds two nodes whose rings have the same hash but different owners.
@@ -442,10 +441,10 @@ extension World {
         let isDone = run(atMostMilliseconds: limit) {
             if time >= patience { repeatNeededStarts() }
             last = unrest()
-            return last == nil || hasFailedOften
+            return last == nil
         }
-        guard isDone, last == nil else {
-            fail("NOT SETTLED after \(limit) ms: \(last ?? "")")
+        guard isDone else {
+            fail(.liveness, "NOT SETTLED after \(limit) ms: \(last ?? "")")
             describeBare()
             return
         }

@@ -26,7 +26,7 @@ extension World {
         log("\(process.node.name) flushes after an outage")
         outageFlushes.flushedAt = time
         // Items that a fast clock has stamped may look newer than the flush.
-        if !monitor.hasHadClockFault, !monitor.isLogLost {
+        if !quality.hasClockFault(since: outageFlushes.servedAt), !monitor.isLogLost {
             history.outageFlush = (outageFlushes.servedAt, time, sessions)
         }
         if let objection = objectionToFlush { fail("NEEDLESS FLUSH: \(objection)") }

@@ -31,8 +31,10 @@ extension World {
             keys: [key],
             timeoutMilliseconds: command.prolonged == nil ? nil : options.load.writeTimeoutMilliseconds
         )
-        let unserved = command.isWrite ? nil : unservedExcuse(for: key, request, at: process)
-        if unserved != nil {
+        let hasDiskTimedOut =
+            !command.isWrite && hasDiskTimedOut(Slice.index(of: hash(of: key)), since: command.invoked)
+        let isUnserved = hasDiskTimedOut || (!command.isWrite && mayBeUnserved(key, request, at: process))
+        if isUnserved {
             monitor.errors += 1
         } else if !monitor.isLogLost {
             history.noteAbsence(of: key, command, at: time)
@@ -40,9 +42,11 @@ extension World {
         switch expectation {
         case .absent(let excuse): history.use(excuse)
         case .stored(let storedAt):
-            if let excuse = lossExcuse(for: key, storedAt: storedAt, askedAt: command.invoked) ?? unserved {
+            if let excuse = lossExcuse(for: key, storedAt: storedAt, askedAt: command.invoked) {
                 return history.use(excuse)
             }
+            if hasDiskTimedOut { return history.use(.unservedInFault) }
+            if isUnserved { return judgeFailure(request, "\(command.kind) was not served") }
             monitor.misses += 1
             guard monitor.misses <= 3 else { return }
             describe(Slice.index(of: hash(of: key)), runningMembers)
@@ -75,17 +79,14 @@ extension World {
         return sharesHashOnDisk(key) ? .sharedHash : monitor.isLogLost ? .lostLog : nil
     }
 
-    /// Why a read may have been answered with a miss without a look at its item.
-    private func unservedExcuse(for key: String, _ request: FailedRequest, at process: Process?) -> Excuse? {
+    /// Whether a read may have been answered with a miss without a look at its item.
+    private func mayBeUnserved(_ key: String, _ request: FailedRequest, at process: Process?) -> Bool {
         let (slice, start) = (Slice.index(of: hash(of: key)), request.sentAt)
-        if hasDiskTimedOut(slice, since: start) { return .slowDisk }
-        if isCalm(since: start) { return nil }
-        if let gateway = process?.gateway, gateway.follower.topology.isCutOff || gateway.cutOffUntil >= start {
-            return grant(.cutOffGateway, to: request)
-        }
-        if let process, isInOutage(slice, at: process, since: start) { return grant(.outage, to: request) }
         let deadline = min(request.timeoutMilliseconds ?? .max, DataPlaneConfiguration().requestBehindMilliseconds)
-        return hasWaited(milliseconds: deadline, since: start) ? grant(.readTimeout, to: request) : nil
+        if hasWaited(milliseconds: deadline, since: start) { return true }
+        guard let process, !isCalm(since: start), cause(of: request) == .fault else { return false }
+        let isCutOff = process.gateway.map { $0.follower.topology.isCutOff || $0.cutOffUntil >= start } ?? false
+        return isCutOff || isInOutage(slice, at: process, since: start)
     }
 
     /// By the fastest clock, which a long turn may have read before the request came.
@@ -109,7 +110,7 @@ extension World {
             (outage, disk) = (outage + statistics.falseMisses.outage, disk + statistics.lookupTimeouts)
         }
         if disk > process.diskTimeouts.count, !mayTimeOut(process) {
-            fail("SLOW READ: a read has timed out at \(process.node.name), whose disk is fast")
+            fail(.quality(.wait), "SLOW READ: a read has timed out at \(process.node.name), whose disk is fast")
         }
         process.outageMisses.note(outage, at: time)
         process.diskTimeouts.note(disk, at: time)
@@ -142,17 +143,22 @@ extension World {
 
     // MARK: - Errors
 
-    /// A request has failed, or its client has given up. That fails the run unless a fault has affected the request.
-    func judgeFailure(_ excuse: Excuse, _ request: FailedRequest, _ text: @autoclosure () -> String) {
-        if let granted = grant(excuse, to: request) { return history.use(granted) }
-        fail("NO CAUSE: \(text()) in \(History.span(request.sentAt, time)); \(circumstances(of: request))")
+    /// A request has failed, or its client has given up. That is a finding unless a fault has affected the request.
+    func judgeFailure(_ request: FailedRequest, _ text: @autoclosure () -> String) {
+        let isJudged = applies(.noCause, since: request.sentAt)
+        if let excuse = excuse(for: request) { return history.use(excuse) }
+        guard isJudged else { return }
+        fail(
+            .quality(.noCause),
+            "NO CAUSE: \(text()) in \(History.span(request.sentAt, time)); \(circumstances(of: request))"
+        )
     }
 
-    /// Returns the excuse if a fault has affected the request. A lone planned change excuses only a short timeout.
-    func grant(_ excuse: Excuse, to request: FailedRequest) -> Excuse? {
+    /// Nil unless a fault has affected the request. A lone planned change excuses only a short timeout.
+    func excuse(for request: FailedRequest) -> Excuse? {
         switch cause(of: request) {
         case .nothing: return nil
-        case .fault: return excuse
+        case .fault: return .unservedInFault
         case .loneChange:
             guard let timeout = request.timeoutMilliseconds, timeout < Self.handoffMillisecondsMax else { return nil }
             return hasWaited(milliseconds: timeout, since: request.sentAt) ? .shortTimeout : nil
@@ -178,9 +184,9 @@ extension World {
             client: client.index
         )
         if case .delete(let key, _) = command.kind {
-            removals.add(hash(of: "r\(key)"), .failedDelete, from: source, at: time)
+            removals.add(hash(of: "r\(key)"), from: source, at: time)
         } else if isAbandoned, let key = command.removableKey {
-            removals.add(hash(of: key), .abandonedWrite, from: source, at: time)
+            removals.add(hash(of: key), from: source, at: time)
         }
     }
 

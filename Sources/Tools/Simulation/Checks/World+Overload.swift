@@ -28,7 +28,7 @@ extension World {
         if let late = monitor.lateUntil.filter({ $0.value > began }).keys.min() {
             fail("LATE REPLICA: \(nodes[late].name) was only busy")
         }
-        if monitor.errorReplies > failed { fail("requests failed under a load without faults") }
+        if monitor.errorReplies > failed { fail(.quality(.noCause), "requests failed under a load without faults") }
     }
 
     func finishWorkload() {

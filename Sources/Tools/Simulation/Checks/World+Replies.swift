@@ -98,7 +98,7 @@ extension World {
             history.use(.noRoom)
         } else {
             let timeout = options.load.writeTimeoutMilliseconds
-            judgeFailure(.errorInFault, command.failed(at: client.process, timeoutMilliseconds: timeout), description)
+            judgeFailure(command.failed(at: client.process, timeoutMilliseconds: timeout), description)
         }
     }
 

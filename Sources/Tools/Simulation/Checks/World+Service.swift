@@ -45,7 +45,7 @@ extension World {
     /// cluster must be the one that continues, and no stale value is excused afterwards.
     func allowSecondCluster() {
         monitor.olderClusterID = runningMembers.lazy.compactMap { $0.control.clusterID }.first
-        if monitor.olderClusterID == nil { fail("'allowSecondCluster' needs a running cluster that has an id") }
+        if monitor.olderClusterID == nil { fail(.setUp, "'allowSecondCluster' needs a running cluster that has an id") }
         excuseLostLog()
     }
 
@@ -80,7 +80,7 @@ extension World {
         if run(atMostMilliseconds: limit, until: { outage() == nil }) {
             log("full service after \((time - began) / 1_000_000) ms")
         } else {
-            fail("NO SERVICE after \(limit) ms: \(outage() ?? "")")
+            fail(.liveness, "NO SERVICE after \(limit) ms: \(outage() ?? "")")
         }
     }
 
@@ -91,7 +91,7 @@ extension World {
         guard run(atMostMilliseconds: milliseconds, until: { lacking() != nil }), let process = lacking() else {
             return
         }
-        fail("NO SERVICE: \(process.node.name) lost its lease")
+        fail(.liveness, "NO SERVICE: \(process.node.name) lost its lease")
     }
 
     /// Fails if this node has a lease.

@@ -7,7 +7,9 @@ extension World {
     static let firstReversedKey = 100
     private static let reversedKeys = 4
     /// Wall clocks of two nodes differ by this at most, and expiry counts whole seconds.
-    var expiryTolerance: UInt64 { (UInt64(2 * options.skewMilliseconds) + 1000) * 1_000_000 }
+    var expiryTolerance: UInt64 {
+        (UInt64(2 * max(options.skewMilliseconds, WorldOptions.skewMillisecondsMax)) + 1000) * 1_000_000
+    }
     /// A time to live that outlasts every run.
     private static let longLifeSeconds = 5000
 

@@ -26,6 +26,9 @@ final class Client {
     var lastAnswer: Answer?
     var sentAt: UInt64 = 0
     var heardAt: UInt64 = 0
+    /// When it last got a whole reply.
+    var repliedAt: UInt64 = 0
+    var packets = ClientPackets()
     /// Whether it last sent one of the pipelines of `Load.pipelineCountMax`.
     var hasLongPipeline = false
     /// Whether this only holds the input left in a connection that its client has closed.
@@ -45,8 +48,8 @@ final class Client {
 
     var isIdle: Bool { inFlight.isEmpty && application?.isIdle != false }
 
-    /// If so, its requests may wait for memory that other clients' requests hold, whatever their keys are.
-    var isWorkerShortOfMemory: Bool { process?.workers[thread - 1].plane.isShortOfMemory == true }
+    /// Whether the node can see that the client has closed.
+    var isSeenClosed: Bool { isClosed && !packets.isCloseUnderWay }
 
     private func closeSession() {
         if let session { process?.workers[thread - 1].plane.close(session) }
@@ -102,11 +105,12 @@ extension World {
                 log("client \(client.index) gives up on \(client.process?.node.name ?? "nobody")")
                 // A paused node is excused, because it replies when it resumes.
                 let patience = Self.clientPatienceMilliseconds * 1_000_000
-                if let process = client.process, !process.isPaused, time - process.resumedAt > patience,
-                    !mayWaitForMemory(client)
-                {
+                if let process = client.process, !process.isPaused, time - process.resumedAt > patience {
                     let requests = client.inFlight.prefix(20).map { "\($0.kind)" }.joined(separator: ", ")
-                    fail("client \(client.index) got no answer from \(process.node.name) in 12 s: \(requests)")
+                    fail(
+                        .liveness,
+                        "client \(client.index) got no answer from \(process.node.name) in 12 s: \(requests)"
+                    )
                 }
                 let process = client.process
                 client.lose(in: self)
@@ -125,17 +129,12 @@ extension World {
                 if process.drainFinished || !process.node.takesClients {
                     client.disconnect()
                 } else {
-                    send(client, process)
+                    send(client)
                 }
             }
         }
         let pause = UInt64.random(in: 1...options.load.pauseMillisecondsMax, using: &client.random) * 1_000_000
         schedule(.clientTurn(client), after: pause)
-    }
-
-    /// A wait for memory has no deadline. During a fault, each large request ahead of it may hold the memory until its timeout.
-    private func mayWaitForMemory(_ client: Client) -> Bool {
-        client.isWorkerShortOfMemory && !isCalm(since: client.sentAt)
     }
 
     func connect(_ client: Client) {
@@ -149,7 +148,7 @@ extension World {
     }
 
     func open(_ client: Client, at process: Process) {
-        client.process = process
+        (client.process, client.packets) = (process, ClientPackets())
         client.thread = Int.random(in: 1...process.workers.count, using: &client.random)
         client.session = ClientSession(token: client.index, itemBytesMax: 1 << 20)
         process.clients.append(client)
@@ -162,7 +161,7 @@ extension World {
         }
     }
 
-    private func send(_ client: Client, _ process: Process) {
+    private func send(_ client: Client) {
         var text = ""
         var count = Int.random(in: 0..<4, using: &client.random) == 0 ? Int.random(in: 2...5, using: &client.random) : 1
         var deletes = false
@@ -174,12 +173,11 @@ extension World {
         for _ in 0..<count {
             let (command, line) = deletes ? nextDelete(client) : nextCommand(client)
             client.inFlight.append(command)
+            CrashWatch.noteSent(command, in: self)
             text += line
         }
-        noteEmptySocket(of: client, process)
-        client.input += Array(text.utf8)
         client.sentAt = time
-        queue.schedule(.clientInput(client, life: client.life), at: time + 1000)
+        transmit(text, from: client)
     }
 
     private func nextDelete(_ client: Client, of key: Int? = nil) -> (Command, String) {
@@ -291,9 +289,8 @@ extension World {
         let delay = seconds == 0 ? 0 : seconds * 1_000_000_000 + expiryTolerance
         let write = history.beginFlush(at: time, delay: delay)
         client.inFlight.append(Command(kind: .flushAll(write: write), invoked: time))
-        client.input += Array("flush_all\(seconds == 0 ? "" : " \(seconds)")\r\n".utf8)
         client.sentAt = time
-        queue.schedule(.clientInput(client, life: client.life), at: time + 1000)
+        transmit("flush_all\(seconds == 0 ? "" : " \(seconds)")\r\n", from: client)
     }
 
     /// The node reads what the client sent.
@@ -310,7 +307,7 @@ extension World {
         }
         watch.noteRequests(bytes: consumed)
         client.input.removeFirst(consumed)
-        if client.isClosed, client.input.isEmpty { endWait(of: client, process) }
+        if client.isSeenClosed, client.input.isEmpty { endWait(of: client, process) }
         finishTurn(process, thread)
         collect(client)
         if process.isAlive { schedule(process, thread) }
@@ -328,36 +325,42 @@ extension World {
         if !session.output.isEmpty {
             if !session.discardsReplies, areAnswersOutdated(process) {
                 let request = FailedRequest(sentAt: time, coordinator: process.node, keys: [])
-                judgeFailure(.errorInFault, request, "\(process.node.name) closed a connection")
+                judgeFailure(request, "\(process.node.name) closed a connection")
                 return shutDown(client, process)
             }
             let sent = session.output.array()
             if !client.isClosed {
-                client.output += sent
+                transmit(sent, to: client)
             } else if !client.input.isEmpty, !session.discardsReplies {
                 drawReset(client, process)
             }
-            client.heardAt = time
             session.output.removeAll()
             process.workers[client.thread - 1].plane.reclaim(session, sentBytes: sent.count)
         }
         if session.wantsResume, session.hasRoom, !client.input.isEmpty {
             queue.schedule(.clientInput(client, life: client.life), at: time + 500_000)
         }
+        takeReplies(client)
+        if client.isClosed
+            ? client.isSeenClosed && client.input.isEmpty && session.isIdle : process.drainFinished && client.isIdle
+        {
+            client.disconnect()
+        }
+    }
+
+    func takeReplies(_ client: Client) {
         if let application = client.application { application.receive(&client.output) }
         while let form = client.inFlight.first?.answerForm, let (answer, count) = Answer.parse(client.output, form) {
             client.output.removeFirst(count)
             let command = client.inFlight.removeFirst()
             client.lastAnswer = answer
+            CrashWatch.noteWait(for: command, of: client, in: self)
+            client.repliedAt = time
             judge(command, answer, client)
         }
         if client.isIdle, !client.output.isEmpty {
             fail("client \(client.index) got more than it asked for: \(String(decoding: client.output, as: UTF8.self))")
             client.output = []
         }
-        if client.isClosed ? client.input.isEmpty && session.isIdle : process.drainFinished && client.isIdle {
-            client.disconnect()
-        }
     }
-
 }

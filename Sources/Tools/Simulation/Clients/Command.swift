@@ -38,7 +38,7 @@ struct Command {
     }
 
     /// Its keys by the names that `History` uses; nil if it concerns all.
-    private var keys: [String]? {
+    var keys: [String]? {
         switch kind {
         case .get(let keys): keys.map { "r\($0)" }
         case .gets(let key), .set(let key, _), .compareAndSet(let key, _, _, _), .add(let key, _), .replace(let key, _),
@@ -76,6 +76,14 @@ struct Command {
     var isAdd: Bool {
         switch kind {
         case .add, .makeCounter, .makeList: true
+        default: false
+        }
+    }
+
+    /// Whether it changes nothing, and follows no `noreply` write.
+    var isPlainRead: Bool {
+        switch kind {
+        case .get, .gets, .readList: prolonged == nil && quietKey == nil
         default: false
         }
     }

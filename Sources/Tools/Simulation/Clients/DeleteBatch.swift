@@ -12,8 +12,6 @@ struct DeleteBatch {
     private var numbers = 0..<0
     /// Who has taken the deletes, and when; nil if nobody has.
     private var receiver: (process: Process, time: UInt64)?
-    /// The receiver's cluster time has stood still since, so it has dated its kept deletes too early.
-    private var hasTimeStoodStill = false
     /// The receiver's count of dropped deletes when it took these; nil if the cluster version lets it keep them.
     private var droppedBefore: UInt64?
 
@@ -28,7 +26,7 @@ struct DeleteBatch {
         } isGood: { _, answer, _ in
             answer.line == "STORED"
         }
-        if failed > 0 { world.fail("\(failed) of \(count) writes of a batch have failed") }
+        if failed > 0 { world.fail(.setUp, "\(failed) of \(count) writes of a batch have failed") }
     }
 
     /// Sends all deletes at once to some node or gateway, and lets no time pass.
@@ -53,20 +51,15 @@ struct DeleteBatch {
         }
     }
 
-    /// Call it every few milliseconds.
-    static func watchClock(in world: World) {
-        guard let process = world.batch.receiver?.process, process.isAlive,
-            world.now(process).unixMilliseconds == process.clockSetting.floorMilliseconds
-        else { return }
-        world.batch.hasTimeStoodStill = true
-    }
-
-    /// Fails if an item is left. The documented limits apply: kept deletes need cluster version 4, end with their
-    /// process, and spare an item if the clocks disagree about its age.
+    /// Fails if an item is left. Kept deletes need cluster version 4, and end with their process. An item that they spare
+    /// because the clocks disagree about its age must be counted.
     static func check(in world: World) {
-        guard let (process, sentAt) = world.batch.receiver, process.isAlive, !world.monitor.hasHadClockFault,
-            world.oneClusterSince < sentAt
-        else { return }
+        guard let (process, sentAt) = world.batch.receiver, process.isAlive, world.oneClusterSince < sentAt else {
+            return
+        }
+        // An outage has more failures than `QualityRule` allows, so only its clause about the clocks applies.
+        let isJudged = world.quality.haveClocksAgreed(since: sentAt)
+        if isJudged { world.judged.insert(.keptDeletes) }
         world.run(milliseconds: graceMilliseconds)
         var left: [String] = []
         _ = world.countFailures(of: world.batch.numbers, expecting: .values) {
@@ -82,8 +75,11 @@ struct DeleteBatch {
             return world.history.use(.droppedDelete)
         }
         var doubtfulCount: UInt64 = 0
-        for member in world.runningMembers { member.shards.withEach { doubtfulCount += $0.counters.doubtfulDeletes } }
-        if left.count <= doubtfulCount || world.batch.hasTimeStoodStill { return world.history.use(.doubtfulDelete) }
-        world.fail("DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(first)")
+        for member in world.processes where member.gateway == nil {
+            member.shards.withEach { doubtfulCount += $0.counters.doubtfulDeletes }
+        }
+        let text = "DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(first)"
+        if left.count > doubtfulCount { return world.fail(text) }
+        if isJudged { world.fail(.quality(.keptDeletes), text + "; they are counted as doubtful") }
     }
 }

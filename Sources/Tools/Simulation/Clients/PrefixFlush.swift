@@ -47,7 +47,7 @@ package struct PrefixFlush: Hashable, Sendable {
                 // The worker is in use during this call.
                 world.after(0) { [unowned world] in
                     world.log("\(text) ends: \(result)")
-                    if result == .failed { world.judgeFailure(.errorInFault, request, "\(text) has failed") }
+                    if result == .failed { world.judgeFailure(request, "\(text) has failed") }
                     then(result)
                 }
             }

@@ -9,7 +9,7 @@ struct ScriptedClient {
     init(_ world: World, at machine: SimulatedNode) {
         (self.world, client) = (world, world.newApplicationClient(address: 0))
         guard let process = machine.process, process.isOpen else {
-            world.fail("a race cannot go on: \(machine.name) takes no clients")
+            world.fail(.setUp, "a race cannot go on: \(machine.name) takes no clients")
             return
         }
         world.open(client, at: process)
@@ -40,7 +40,7 @@ struct ScriptedClient {
     func wait() -> Answer? {
         let end = world.time + World.clientPatienceMilliseconds * 1_000_000
         while !client.isIdle, world.time < end { world.run(nanoseconds: 100_000) }
-        if !client.isIdle { world.fail("a race cannot go on: client \(client.index) got no answer") }
+        if !client.isIdle { world.fail(.setUp, "a race cannot go on: client \(client.index) got no answer") }
         return client.lastAnswer
     }
 

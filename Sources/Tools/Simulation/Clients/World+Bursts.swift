@@ -24,7 +24,7 @@ extension World {
             return answer.line == "STORED"
         }
         log("a burst of \(count) items took \((time - began) / 1_000_000) ms")
-        if failed > 0 { fail("\(failed) of \(count) writes of a burst have failed") }
+        if failed > 0 { fail(.setUp, "\(failed) of \(count) writes of a burst have failed") }
     }
 
     /// Stores bursts until the fullest store uses that share of its memory, or one has evicted.
@@ -36,7 +36,7 @@ extension World {
         }
         // Values that compress well might never fill it.
         let countMax = burstItems.count + runningMembers.count * memoryBytes / valueBytes
-        while burstItems.count < countMax, runningMembers.allSatisfy(hasRoom), failures.isEmpty {
+        while burstItems.count < countMax, runningMembers.allSatisfy(hasRoom), !hasFatalFinding {
             burst(count: Self.burstConnectionCount, valueBytes: valueBytes)
         }
     }
@@ -81,7 +81,7 @@ extension World {
             }
             return rest.isEmpty
         }
-        if failed > 0 { fail("\(failed) of \(gets.count) reads of a burst have failed") }
+        if failed > 0 { fail(.setUp, "\(failed) of \(gets.count) reads of a burst have failed") }
     }
 
     private func burstValue(_ number: Int) -> String {
@@ -113,7 +113,10 @@ extension World {
             next(on: ApplicationConnection(self, to: machines[index % machines.count], address: UInt64(index)))
         }
         // Every request ends, at the latest by its connection's timeout.
-        while busyCount > 0 { run(milliseconds: 1) }
+        while busyCount > 0 {
+            quality.suspend(at: time)
+            run(milliseconds: 1)
+        }
         return numbers.count - goodCount
     }
 }

@@ -38,7 +38,7 @@ extension World {
         } isGood: { _, answer, _ in
             answer.line == "STORED"
         }
-        if failed > 0 { fail("\(failed) of \(count) writes of a flood have failed") }
+        if failed > 0 { fail(.setUp, "\(failed) of \(count) writes of a flood have failed") }
     }
 
     /// Fails unless every shard soon has the reservations of its node's cluster log, or none if a member has a disk tier. A

@@ -27,9 +27,9 @@ extension World {
         else { return }
         log("client \(client.index) times out at \(process.node.name)")
         monitor.errors += 1
-        var request = client.inFlight[0].failed(at: process, timeoutMilliseconds: timeout)
-        if client.isWorkerShortOfMemory { request.keys = nil }
-        judgeFailure(.clientTimeout, request, "\(client.inFlight[0].kind) timed out at \(process.node.name)")
+        CrashWatch.noteWait(for: client.inFlight[0], of: client, in: self)
+        let request = client.inFlight[0].failed(at: process, timeoutMilliseconds: timeout)
+        judgeFailure(request, "\(client.inFlight[0].kind) timed out at \(process.node.name)")
         for command in client.inFlight { history.abandon(command, at: time) }
         hangUp(client)
     }
@@ -43,12 +43,13 @@ extension World {
         let remnant = Client(index: client.index, seed: 0)
         (remnant.process, remnant.thread, remnant.session) = (process, client.thread, session)
         (remnant.input, remnant.isClosed, remnant.address) = (client.input, true, client.address)
-        session.token = ClosedConnections.token
         client.session = nil
         client.lose(in: self)
         process.clients.removeAll { $0 === client }
         process.clients.append(remnant)
-        schedule(.clientInput(remnant, life: remnant.life), after: 1000)
+        // A write whose close is lost cannot be told from one whose client still waits; only refills are safe from that.
+        transmitClose(client.packets, to: remnant, mayBeLost: client.application != nil)
+        client.packets = ClientPackets()
         return remnant
     }
 

@@ -5,6 +5,12 @@ import ClusterCore
 extension ReplicationControl {
     static let lateWrites: [ReplicationControl] = [
         ReplicationControl(
+            "doubtsWritesAtClose",
+            NodeRules(.without(\.doubtsWritesAtClose)),
+            breaks: .nothingStale,
+            in: "nodes=3 clients=24 keys=24 timeout=100; clientLoss 50; run 1500"
+        ),
+        ReplicationControl(
             "abandonedWritesDropped",
             NodeRules(.without(\.dropsAbandonedWrites)),
             breaks: .nothingStale,

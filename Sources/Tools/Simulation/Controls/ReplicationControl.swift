@@ -112,6 +112,8 @@ package struct ReplicationControl: Sendable {
     /// Where nodes answer reads from in the scenario.
     package var reads: ReadPlace { (try? Schedule(scheduleText))?.scenario.reads ?? .primary }
 
+    package func isProved(by finding: Finding) -> Bool { invariant.isBroken(by: finding.text) }
+
     init(_ name: String, _ rules: NodeRules, breaks invariant: Invariant, in scheduleText: String) {
         self.name = name
         self.rules = rules
@@ -226,6 +228,12 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.replicasReadSettled)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=2 reads=nearest clients=40; cut n1 n2; run 100; crash n1; run 1500"
+        ),
+        ReplicationControl(
+            "queuesQuietWrites",
+            NodeRules(.without(\.queuesQuietWrites)),
+            breaks: .noNeedlessWait,
+            in: "nodes=3 replicas=1 clients=0 aside=mixed asideThreads=0; race quietWrites"
         ),
         ReplicationControl(
             "readsFailOver",

@@ -118,13 +118,15 @@ struct DiskRaceScript {
         world.breakDisk(primary, .stall, milliseconds: milliseconds)
         let (waiting, other) = (ScriptedClient(world, at: 0).get(key), newKey(at: primary))
         expectPrompt { client.set(other).get(other).delete(other).wait() }
-        if waiting.isIdle { world.fail("a read of r\(key) has not waited for the disk") }
+        if waiting.isIdle { world.fail(.setUp, "a read of r\(key) has not waited for the disk") }
         waiting.wait()
         // More than the buffer holds.
         world.burst(count: 8 * load.bufferBytes / 4000, valueBytes: 4000)
         world.keepLeases(milliseconds: 1500)
         expectPrompt { client.set(other, valueBytes: 4000).get(other).delete(key).get(key).wait() }
-        if world.time - began > milliseconds * 1_000_000 { world.fail("NEEDLESS WAIT: a stalled disk held up writes") }
+        if world.time - began > milliseconds * 1_000_000 {
+            world.fail(.quality(.wait), "NEEDLESS WAIT: a stalled disk held up writes")
+        }
     }
 
     private mutating func outrunReplica() {
@@ -260,7 +262,7 @@ struct DiskRaceScript {
                     && $0.store.disk?.keepsUp == true
             }
         }
-        if !isInFile { world.fail("a race cannot go on: r\(key) has not reached the disk") }
+        if !isInFile { world.fail(.setUp, "a race cannot go on: r\(key) has not reached the disk") }
     }
 
     private func failOver() {
@@ -279,6 +281,6 @@ struct DiskRaceScript {
         body()
         let milliseconds = (world.time - began) / 1_000_000
         guard milliseconds > Self.promptMilliseconds else { return }
-        world.fail("NEEDLESS WAIT: requests that need no disk took \(milliseconds) ms")
+        world.fail(.quality(.wait), "NEEDLESS WAIT: requests that need no disk took \(milliseconds) ms")
     }
 }

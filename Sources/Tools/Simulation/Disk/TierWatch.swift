@@ -122,7 +122,9 @@ extension World {
             burst(count: runningMembers.count * options.load.memoryBytes / 8000, valueBytes: 8000)
             readBursts(keysPerGet: 1)
         }
-        if !run(atMostMilliseconds: 60_000, until: isUsed) { fail("UNUSED: no read has been served from a disk") }
+        if !run(atMostMilliseconds: 60_000, until: isUsed) {
+            fail(.setUp, "UNUSED: no read has been served from a disk")
+        }
     }
 
     /// Fails if a read still waits when the clients have ended.
@@ -134,7 +136,7 @@ extension World {
             }
         }
         if !run(atMostMilliseconds: 2 * DataPlaneConfiguration().lookupMilliseconds, until: { waitingBytes() == 0 }) {
-            fail("reads of \(waitingBytes()) bytes wait for ever")
+            fail(.liveness, "reads of \(waitingBytes()) bytes wait for ever")
         }
     }
 

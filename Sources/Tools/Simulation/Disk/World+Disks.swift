@@ -108,7 +108,7 @@ extension World {
 
     func run(_ race: DiskRace) {
         guard var script = DiskRaceScript(self) else {
-            return fail("'diskRace \(race)' needs the option diskAfter, a disk at n2 and at most 1000 keys")
+            return fail(.setUp, "'diskRace \(race)' needs the option diskAfter, a disk at n2 and at most 1000 keys")
         }
         script.run(race)
     }

@@ -24,6 +24,9 @@ struct MachineClock {
         skewMilliseconds = Int64.random(in: -skewMillisecondsMax...skewMillisecondsMax, using: &random)
     }
 
+    /// Whether it is slewed or stands still.
+    var isDisturbed: Bool { slewMillionths != 0 || isFrozen }
+
     func instant(at time: UInt64) -> Instant {
         let elapsed = isFrozen ? 0 : Int64(time) - Int64(anchorTime)
         let measured = elapsed + elapsed * (driftMillionths + slewMillionths) / 1_000_000

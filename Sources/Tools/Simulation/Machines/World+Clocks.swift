@@ -6,14 +6,14 @@ extension World {
         log("the wall clock of \(nodes[index].name) is off by \(errorMilliseconds) ms")
         nodes[index].clock.setError(milliseconds: errorMilliseconds, at: time)
         faults.noteFault(of: .node(index))
-        monitor.hasHadClockFault = true
+        quality.noteClockFault(at: time)
     }
 
     package func slewClock(_ index: Int, thousandths: Int64) {
         log("the clocks of \(nodes[index].name) are slewed by \(thousandths) thousandths")
         nodes[index].clock.slew(thousandths: thousandths, at: time)
         faults.noteFault(of: .node(index))
-        monitor.hasHadClockFault = true
+        quality.noteClockFault(at: time)
     }
 
     /// Pauses a virtual machine: its monotonic clock stops until `resume`.
@@ -21,6 +21,6 @@ extension World {
         guard isAlive(index) else { return }
         pause(index)
         nodes[index].clock.setFrozen(true, at: time)
-        monitor.hasHadClockFault = true
+        quality.noteClockFault(at: time)
     }
 }

@@ -144,7 +144,7 @@ extension World {
         log("the clocks of the gateways are slewed by \(thousandths) thousandths")
         for machine in gatewayMachines { machine.clock.slew(thousandths: thousandths, at: time) }
         faults.noteFault(of: .gateways)
-        monitor.hasHadClockFault = true
+        quality.noteClockFault(at: time)
     }
 
     /// The reads that gateways have answered by themselves.

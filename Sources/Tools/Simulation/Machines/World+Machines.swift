@@ -143,6 +143,7 @@ extension World {
         node.process = process
         log("\(node.name) starts in generation \(generation)")
         monitor.isDisturbed = true
+        quality.noteStart(at: time)
         if node.isMember { faults.noteChange(of: .node(index)) }
         if let disk { startDisk(disk.driver, in: process, kept: kept) }
         reportDiskTier(of: process)
@@ -201,6 +202,7 @@ extension World {
         }
         guard let process = nodes[index].process, process.isAlive else { return }
         log("\(nodes[index].name) \(isPowerLoss ? "loses its power" : "crashes")")
+        if nodes[index].isMember { CrashWatch.begin(process, in: self) }
         nodes[index].isPoweredOff = isPowerLoss
         hurt(index)
         // Where both sides of a split keep serving, each has replicas of its own.
@@ -233,9 +235,15 @@ extension World {
     /// longer counts as having handed off its slices.
     func hurt(_ index: Int) {
         faults.noteFault(of: .node(index))
+        noteFailure(ofMachine: index)
         monitor.impaired.insert(index)
         monitor.doubted.remove(index)
         if isAlive(index) { monitor.stopped.remove(index) }
+    }
+
+    /// The machines against which a fault of the network at these counts. In a pair, nobody can tell whose fault it is.
+    func suspects(ofFaultAt indices: [Int]) -> [Int] {
+        runningMembers.count < 3 ? indices + runningMembers.map(\.node.index) : indices
     }
 
     /// Marks a node's data as intact but possibly out of sync. If both sides may serve, their merge can lose some.
@@ -319,7 +327,7 @@ extension World {
             }
         }
         // If both sides keep serving, one of them will discard its data when it rejoins.
-        for index in !isSafe ? left + right : left.count < right.count ? left : right {
+        for index in !isSafe ? left + right : suspects(ofFaultAt: left.count < right.count ? left : right) {
             hurt(index)
             faults.noteFault(of: .machine(index))
         }
@@ -329,6 +337,7 @@ extension World {
     package func cut(from: Int, to: Int) {
         log("nothing goes from \(nodes[from].name) to \(nodes[to].name)")
         network.block(from, to)
+        noteFailure(between: from, to)
         // Without a third node to see that both are alive, this is a partition.
         let isSplit = !runningMembers.contains { $0.node.index != from && $0.node.index != to }
         for index in [from, to] {
@@ -359,7 +368,8 @@ extension World {
         network.delayMicroseconds = Network.usualDelayMicroseconds
         network.duplicateThousandths = Network.usualDuplicateThousandths
         network.unblockAll()
-        network.sick.heal()
+        network.sick.heal(at: time)
+        network.clientLossThousandths = 0
         network.lossThousandths = 5
         network.linkLossThousandths = 0
         network.slowOneIn = 200
@@ -369,6 +379,7 @@ extension World {
     /// Resets every connection between two machines.
     package func resetConnections(_ left: Int, _ right: Int) {
         log("connections between \(nodes[left].name) and \(nodes[right].name) are reset")
+        noteFailure(between: left, right)
         // Their replicas of each other's slices are out of sync until they have resynced.
         for index in [left, right] {
             doubt(index)

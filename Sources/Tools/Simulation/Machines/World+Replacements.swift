@@ -9,7 +9,7 @@ extension World {
         let isReady = run(atMostMilliseconds: limit) {
             nodes[index].process.map { $0.control.snapshot(now: now($0)).isReady } ?? false
         }
-        if !isReady { fail("NO SERVICE: \(nodes[index].name) is not ready after \(limit) ms") }
+        if !isReady { fail(.liveness, "NO SERVICE: \(nodes[index].name) is not ready after \(limit) ms") }
     }
 
     /// The node loses its power if it still runs, and never starts again.

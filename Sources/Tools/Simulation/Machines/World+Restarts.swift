@@ -43,7 +43,7 @@ extension World {
     func awaitSuccessor(_ index: Int, within limit: UInt64) {
         let old = nodes[index].process
         if !run(atMostMilliseconds: limit, until: { nodes[index].process != nil && nodes[index].process !== old }) {
-            fail("\(nodes[index].name) has not restarted after \(limit) ms")
+            fail(.liveness, "\(nodes[index].name) has not restarted after \(limit) ms")
         }
     }
 
@@ -53,7 +53,7 @@ extension World {
         let (old, deadline) = (machine.process, time + 20_000_000_000)
         if old?.gateway == nil { restart(machine.index) } else { hotRestartGateways() }
         while machine.process === old, time <= deadline { run(milliseconds: 1) }
-        if machine.process === old { fail("\(machine.name) has not restarted") }
+        if machine.process === old { fail(.liveness, "\(machine.name) has not restarted") }
     }
 
     /// All machines reload `store.save-on-stop = true`.
@@ -160,7 +160,7 @@ extension World {
             guard let state else { preconditionFailure("the state of client \(client.index) cannot be read back") }
             client.process = process
             let worker = process.workers[client.thread - 1]
-            let token = client.isClosed ? ClosedConnections.token : client.index
+            let token = client.isSeenClosed ? ClosedConnections.token : client.index
             let session = worker.plane.restoreSession(state, token: token)
             worker.plane.noteStall(of: session, now: process.node.instant(at: time))
             session.address = client.address

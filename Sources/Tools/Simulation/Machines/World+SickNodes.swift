@@ -31,13 +31,13 @@ struct SickMachines {
     /// The voters need four outages, and may have missed the first. The next one shows that they are over.
     private static let flapCountMin = 6
 
-    /// These five are looked up only.
+    /// These are looked up only.
     private var lossTimes: [Int: UInt64] = [:]
     private var portDownTimes: [Int: [UInt64]] = [:]
     private var present: [Int: Sickness] = [:]
     private var unplugged: Set<Int> = []
-    /// The machines that have given a reason for a quarantine.
-    private(set) var everSick: Set<Int> = []
+    /// When a machine's last reason for a quarantine ended.
+    private var healedAt: [Int: UInt64] = [:]
     /// A recurring sickness ends when this count of `heal` changes.
     private(set) var healCount = 0
 
@@ -47,10 +47,16 @@ struct SickMachines {
 
     mutating func add(_ index: Int, _ sickness: Sickness) {
         present[index] = sickness
-        if sickness != .constantDelay { everSick.insert(index) }
+        if sickness != .constantDelay { healedAt[index] = .max }
     }
 
-    mutating func heal() { (present, unplugged, healCount) = ([:], [], healCount + 1) }
+    mutating func heal(at time: UInt64) {
+        (present, unplugged, healCount) = ([:], [], healCount + 1)
+        healedAt = healedAt.mapValues { min($0, time) }
+    }
+
+    /// Whether a machine has given a reason for a quarantine since then.
+    func wasSick(_ index: Int, since start: UInt64) -> Bool { healedAt[index].map { $0 >= start } ?? false }
 
     mutating func setPort(of index: Int, isUp: Bool, at time: UInt64) {
         if isUp { unplugged.remove(index) } else { unplugged.insert(index) }
@@ -96,7 +102,7 @@ struct SickMachines {
 extension World {
     func sicken(_ index: Int, _ sickness: Sickness) {
         log("\(nodes[index].name) is sick: \(sickness)")
-        hurt(index)
+        for suspect in suspects(ofFaultAt: [index]) { hurt(suspect) }
         faults.noteFault(of: .machine(index))
         network.sick.add(index, sickness)
         if sickness == .stutter { stutter(index) }
@@ -143,13 +149,20 @@ extension World {
                     && !names.contains(process.control.snapshot(now: now(process)).logLeader ?? "")
             }
         }
-        if !isReached { fail("WRONG QUARANTINE after \(limit) ms: expected \(names), and another leader of the log") }
+        if !isReached {
+            fail(
+                .quality(.quarantine),
+                "WRONG QUARANTINE after \(limit) ms: expected \(names), and another leader of the log"
+            )
+        }
     }
 
     /// Fails unless the node soon exits, or the refusal says how to remove it.
     func drainSick(_ index: Int, asked: Int) {
         let name = nodes[index].name
-        guard let process = nodes[asked].process else { return fail("STUCK DRAIN: \(nodes[asked].name) does not run") }
+        guard let process = nodes[asked].process else {
+            return fail(.liveness, "STUCK DRAIN: \(nodes[asked].name) does not run")
+        }
         faults.noteChange(of: .node(index))
         let id = tell(process) { $0.order(.drainByForce, node: name, &$1) }
         finishTurn(process, process.threads[0])
@@ -159,7 +172,9 @@ extension World {
             if case .refused(let refusal)? = outcome { return refusal.description.contains("henge forget \(name)") }
             return nodes[index].process?.isAlive != true
         }
-        if !isOver { fail("STUCK DRAIN: \(name) still runs, and the answer was \(outcome.map { "\($0)" } ?? "none")") }
+        if !isOver {
+            fail(.liveness, "STUCK DRAIN: \(name) still runs, and the answer was \(outcome.map { "\($0)" } ?? "none")")
+        }
     }
 
     /// Runs for so long. No request at a healthy host may take more than `limit` milliseconds, and no slice be unserved for longer.
@@ -173,13 +188,16 @@ extension World {
     /// A member has applied a quarantine. Only the leader does so at once; others may replay it long after its cause.
     func checkQuarantine(of name: String, _ evidence: SickEvidence, at process: Process) {
         guard process.control.isLogLeader, let index = nodes.firstIndex(where: { $0.name == name }) else { return }
+        // The voters count flaps for a minute, and all other evidence for a few seconds.
+        let start = time - min(time, evidence.cause == .flapping ? 70_000_000_000 : 5_000_000_000)
+        let isJudged = applies(.quarantine, since: time - min(time, 2_000_000_000))
         // It counts as a failure, also if only its disk is sick.
         hurt(index)
         let hasFlapped = evidence.cause == .flapping && watch.outages.hasFlapped(index, at: time)
-        if !network.sick.everSick.contains(index), !hasSickDisk(index, evidence.cause), !hasFlapped {
-            fail("WRONG QUARANTINE: \(name) is not sick, but \(evidence)")
+        if isJudged, !network.sick.wasSick(index, since: start), !hasSickDisk(index, evidence.cause), !hasFlapped {
+            fail(.quality(.quarantine), "WRONG QUARANTINE: \(name) is not sick, but \(evidence)")
         } else if options.replicas == 0, process.control.replicas == 0 {
-            fail("WRONG QUARANTINE: \(name) has no replicas")
+            fail(.quality(.quarantine), "WRONG QUARANTINE: \(name) has no replicas")
         } else if process.control.quarantinedNodes.count > 1 {
             checkSeveralQuarantines(at: process)
         }
@@ -195,9 +213,11 @@ extension World {
                 owners.contains($0.number) || leader.control.isInSync($0.nodeGeneration, in: slice)
             }
         }
-        if lacking > 0 { fail("WRONG QUARANTINE: \(lacking) slices have only quarantined nodes") }
+        if lacking > 0 {
+            fail(.quality(.quarantine), "WRONG QUARANTINE: \(lacking) slices have only quarantined nodes")
+        }
         if !leader.control.isQuorum({ !quarantined.contains($0) }) {
-            fail("WRONG QUARANTINE: the other voters are no quorum")
+            fail(.quality(.quarantine), "WRONG QUARANTINE: the other voters are no quorum")
         }
     }
 }

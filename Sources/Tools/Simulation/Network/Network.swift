@@ -7,6 +7,8 @@ struct Network {
     var duplicateThousandths = Network.usualDuplicateThousandths
     /// TCP packet loss in both directions, in thousandths. Later data waits for the retransmission.
     var linkLossThousandths: UInt64 = 0
+    /// The same on the connections of clients.
+    var clientLossThousandths: UInt64 = 0
     /// The usual delay in microseconds.
     var delayMicroseconds = Network.usualDelayMicroseconds
     /// One in so many messages is slow.
@@ -35,7 +37,7 @@ struct Network {
     /// Whether all paths lose or delay more than usual.
     var isDegraded: Bool {
         let usual = Network()
-        return linkLossThousandths > 0 || lossThousandths > usual.lossThousandths
+        return linkLossThousandths > 0 || clientLossThousandths > 0 || lossThousandths > usual.lossThousandths
             || delayMicroseconds != usual.delayMicroseconds || slowOneIn != usual.slowOneIn
     }
 
@@ -51,13 +53,28 @@ struct Network {
     /// The delay of a segment by retransmissions, in nanoseconds. The kernel's timeout starts at 200 ms and doubles
     /// each time. Lost acknowledgements count too.
     func retransmissionDelay(first: UInt64 = 200_000_000, using random: inout Xoshiro256) -> UInt64 {
-        guard linkLossThousandths > 0 else { return 0 }
+        Self.retransmissionDelay(lossThousandths: linkLossThousandths, first: first, using: &random)
+    }
+
+    /// The delay of a client's packet, in nanoseconds; 0 without `clientLossThousandths`.
+    func clientDelay(using random: inout Xoshiro256) -> UInt64 {
+        guard clientLossThousandths > 0 else { return 0 }
+        return UInt64.random(in: 1...5_000_000, using: &random)
+            + Self.retransmissionDelay(lossThousandths: clientLossThousandths, first: 200_000_000, using: &random)
+    }
+
+    private static func retransmissionDelay(
+        lossThousandths: UInt64,
+        first: UInt64,
+        using random: inout Xoshiro256
+    ) -> UInt64 {
+        guard lossThousandths > 0 else { return 0 }
         var delay: UInt64 = 0
         var wait = first
         for _ in 0..<Self.retransmissionsMax {
             let isLost =
-                UInt64.random(in: 0..<1000, using: &random) < linkLossThousandths
-                || UInt64.random(in: 0..<1000, using: &random) < linkLossThousandths
+                UInt64.random(in: 0..<1000, using: &random) < lossThousandths
+                || UInt64.random(in: 0..<1000, using: &random) < lossThousandths
             guard isLost else { break }
             delay += wait
             wait *= 2

@@ -38,7 +38,7 @@ struct LinkRaceScript {
     private var machines: [SimulatedNode] { ends.map { world.nodes[$0] } + world.gatewayMachines }
 
     func run() {
-        guard world.runningMembers.count >= 3 else { return world.fail("'linkRace' needs three running nodes") }
+        guard world.runningMembers.count >= 3 else { return world.fail(.setUp, "'linkRace' needs three running nodes") }
         world.log("race \(race)")
         expectPromptRequests()
         world.cut(from: ends[0], to: ends[1])
@@ -51,7 +51,7 @@ struct LinkRaceScript {
         if race == .relayCrashes || race == .relayPauses { loseRelay() }
         world.heal()
         if !world.run(atMostMilliseconds: 20_000, until: { world.relayUser == nil }) {
-            world.fail("NEEDLESS WAIT: a relay is still in use long after the link was repaired")
+            world.fail(.quality(.wait), "NEEDLESS WAIT: a relay is still in use long after the link was repaired")
         }
         world.settle(within: 60_000)
         expectPromptRequests()
@@ -65,7 +65,7 @@ struct LinkRaceScript {
 
     private func loseRelay() {
         guard let relay = world.connections.last(where: { $0.relay != nil && $0.atOpener.isOpen })?.relay?.node.index
-        else { return world.fail("a race cannot go on: no connection is relayed") }
+        else { return world.fail(.setUp, "a race cannot go on: no connection is relayed") }
         // The voters forget the end of the direct connections meanwhile.
         if race == .relayCrashes { world.run(milliseconds: 3 * Self.recoveryMilliseconds) }
         let wasBlamed = isAnEndBlamed
@@ -88,7 +88,7 @@ struct LinkRaceScript {
         }
         let end = world.time + 2 * Self.recoveryMilliseconds * 1_000_000
         while call() == nil, world.time < end { world.run(nanoseconds: World.relayNanoseconds / 2) }
-        guard let relay = call()?.relay else { return world.fail("a race cannot go on: no call is relayed") }
+        guard let relay = call()?.relay else { return world.fail(.setUp, "a race cannot go on: no call is relayed") }
         world.pause(relay.node.index)
         world.run(milliseconds: 2 * Self.recoveryMilliseconds)
         let later = call()
@@ -108,6 +108,7 @@ struct LinkRaceScript {
                 let milliseconds = (world.time - began) / 1_000_000
                 if milliseconds <= Self.promptMilliseconds, reply == "STORED" { continue }
                 return world.fail(
+                    .quality(.wait),
                     "NEEDLESS WAIT: a read and a write at \(machine.name) took \(milliseconds) ms: \(reply ?? "no reply")"
                 )
             }

@@ -45,6 +45,7 @@ struct LocalRaceScript {
             world.monitor.replicas <= 1, let gateway = world.gatewayMachines[1].process
         else {
             world.fail(
+                .setUp,
                 "'localRace' needs localReads=true, three running nodes with at most one replica, and two gateways"
             )
             return nil
@@ -86,7 +87,7 @@ struct LocalRaceScript {
             let began = world.time
             overwrite(at: 0)
             if world.time - began > 25_000_000 {
-                world.fail("P6: a write has waited for a lease despite a confirmation")
+                world.fail(.quality(.wait), "P6: a write has waited for a lease despite a confirmation")
             }
         case .lateLease:
             world.run(milliseconds: 60)
@@ -229,7 +230,9 @@ struct LocalRaceScript {
             }
             var revocations: UInt64 = 0
             shards.withEach { revocations += $0.counters.revocations }
-            if revocations > 0 { world.fail("NEEDLESS WAIT: a key that changes between its reads was granted") }
+            if revocations > 0 {
+                world.fail(.quality(.wait), "NEEDLESS WAIT: a key that changes between its reads was granted")
+            }
         }
     }
 
@@ -241,7 +244,9 @@ struct LocalRaceScript {
             for writer in written.map({ send("ms \($0) 3\r\nnew", at: 1) }) { writer.finish() }
         }
         world.run(milliseconds: race == .slowHolder ? 10 : 2500)
-        if isHeld(other) { world.fail("NEEDLESS WAIT: a gateway has a lease again after it has delayed writes") }
+        if isHeld(other) {
+            world.fail(.quality(.wait), "NEEDLESS WAIT: a gateway has a lease again after it has delayed writes")
+        }
         world.run(milliseconds: race == .slowHolder ? 1000 : 10_000)
         hold(other)
     }
@@ -257,7 +262,9 @@ struct LocalRaceScript {
     private func get(_ key: String) -> TextClient { TextClient(world, at: gateway).send("mg \(key) v") }
 
     private func overwrite(at index: Int = 1) {
-        if send("ms \(key) 3\r\nnew", at: index).finish() != "HD\r\n" { world.fail("'localRace' cannot write \(key)") }
+        if send("ms \(key) 3\r\nnew", at: index).finish() != "HD\r\n" {
+            world.fail(.setUp, "'localRace' cannot write \(key)")
+        }
     }
 
     /// Reads a key every 10 ms, until that is a local read.
@@ -272,7 +279,7 @@ struct LocalRaceScript {
     }
 
     private func hold(_ key: String) {
-        if !isHeld(key, attempts: 300) { world.fail("'localRace' gets no local read of \(key)") }
+        if !isHeld(key, attempts: 300) { world.fail(.setUp, "'localRace' gets no local read of \(key)") }
     }
 
     /// Returns at the beginning of a lease.

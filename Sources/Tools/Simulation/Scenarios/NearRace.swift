@@ -41,14 +41,16 @@ struct NearRaceScript {
         guard let gateway = world.gatewayMachines.first?.process, world.runningMembers.count == 3,
             world.monitor.replicas > 0
         else {
-            world.fail("'nearRace' needs three running nodes with a replica, and a gateway")
+            world.fail(.setUp, "'nearRace' needs three running nodes with a replica, and a gateway")
             return nil
         }
         (self.world, self.gateway) = (world, gateway)
     }
 
     func run(_ race: NearRace) {
-        guard let key = keys(at: [1, 2]).first else { return world.fail("'nearRace' needs slices on n2 and n3") }
+        guard let key = keys(at: [1, 2]).first else {
+            return world.fail(.setUp, "'nearRace' needs slices on n2 and n3")
+        }
         world.log("race \(race) on \(key)")
         set(key, old).finish()
         switch race {
@@ -118,7 +120,10 @@ struct NearRaceScript {
     private func changeCluster(_ key: String) {
         guard let primary = world.nodes[1].process, let other = world.nodes.first(where: { !$0.isMember })?.process
         else {
-            return world.fail("'nearRace otherCluster' needs 'addCluster 1', and that node among the gateways' seeds")
+            return world.fail(
+                .setUp,
+                "'nearRace otherCluster' needs 'addCluster 1', and that node among the gateways' seeds"
+            )
         }
         // Each writes when its own clock has that time.
         var (pending, writers) = ([(primary, old), (other, new)], [TextClient]())

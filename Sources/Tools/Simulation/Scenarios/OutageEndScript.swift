@@ -19,7 +19,7 @@ struct OutageEndScript {
 
     func run() {
         let client = ScriptedClient(world, at: 0)
-        for key in keys where client.set(key).wait()?.line != "STORED" { world.fail("r\(key) was not stored") }
+        for key in keys where client.set(key).wait()?.line != "STORED" { world.fail(.setUp, "r\(key) was not stored") }
         let isFlushed: Bool
         if race == .noLostMemory {
             interruptAll()

@@ -41,7 +41,7 @@ struct OutageRaceScript {
 
     init?(_ world: World) {
         guard world.runningMembers.count == 3, let topology = world.nodes[1].process?.control.topology else {
-            world.fail("'outageRace' needs three running nodes")
+            world.fail(.setUp, "'outageRace' needs three running nodes")
             return nil
         }
         let first = world.options.load.registerKeys
@@ -61,7 +61,7 @@ struct OutageRaceScript {
         if race == .lostQuorum { return loseQuorum() }
         world.partition([0], [1, 2])
         for client in keys.map({ ScriptedClient(world, at: machine).delete($0) }) {
-            guard case .error = client.wait() else { return world.fail("a delete has not failed in an outage") }
+            guard case .error = client.wait() else { return world.fail(.setUp, "a delete has not failed in an outage") }
         }
         if race == .hotRestart { world.restartCoordinator(machine) }
         world.run(milliseconds: Self.outageMilliseconds)
@@ -84,7 +84,7 @@ struct OutageRaceScript {
         for key in keys.prefix(2) { ScriptedClient(world, at: machine).set(key).wait() }
         let milliseconds = (world.time - began) / 1_000_000
         if milliseconds > Self.promptMilliseconds {
-            world.fail("NEEDLESS WAIT: requests in a long outage took \(milliseconds) ms")
+            world.fail(.quality(.wait), "NEEDLESS WAIT: requests in a long outage took \(milliseconds) ms")
         }
         for index in [1, 2] { world.resume(index) }
         world.settle(within: 60_000)
@@ -98,7 +98,7 @@ struct OutageRaceScript {
 
     private func storeAll() {
         let client = ScriptedClient(world, at: 2)
-        for key in keys where client.set(key).wait()?.line != "STORED" { world.fail("r\(key) was not stored") }
+        for key in keys where client.set(key).wait()?.line != "STORED" { world.fail(.setUp, "r\(key) was not stored") }
     }
 
     private func invalidateAll() {
@@ -128,7 +128,7 @@ extension World {
             (0..<count).map { _ in ScriptedClient(self, at: machine) }, time + milliseconds * 1_000_000
         )
         var next = 0
-        while time < end, failures.isEmpty {
+        while time < end, findings.isEmpty {
             for client in clients where client.isIdle {
                 check(client.wait())
                 _ = client.get(keys[next % keys.count])

@@ -37,7 +37,7 @@ extension World {
         // No node served the key for as long as a request waits.
         if flags.first == "EN" {
             let request = command.failed(at: process, timeoutMilliseconds: options.load.writeTimeoutMilliseconds)
-            judgeFailure(.readTimeout, request, "w\(race) was not created")
+            judgeFailure(request, "w\(race) was not created")
             races[race, default: Race()].isUnclear = true
             return
         }

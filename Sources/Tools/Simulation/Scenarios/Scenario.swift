@@ -54,6 +54,8 @@ package struct Scenario: Sendable {
         case loss(UInt64)
         /// Loss of all packets, in thousandths.
         case lossOfAll(UInt64)
+        /// Loss of packets on the connections of clients, in thousandths. All of their packets are delayed a little.
+        case clientLoss(UInt64)
         case slow
         /// Delays datagrams and TCP data by up to that many milliseconds. Datagrams are reordered, and one in ten is
         /// duplicated.
@@ -219,7 +221,9 @@ package struct Scenario: Sendable {
     /// Whether the last of the nodes only votes.
     package var hasWitness = false
     package var workers = 1
-    /// These four are as in `WorldOptions`.
+    /// These are as in `WorldOptions`.
+    package var isDrawn = false
+    package var skewMilliseconds = WorldOptions.skewMillisecondsMax
     package var seedCount = 3
     package var hasOrderedIDs = false
     package var program = ClusterVersion.newest
@@ -263,7 +267,9 @@ package struct Scenario: Sendable {
 
 /// The result of a run.
 package struct Outcome: Sendable {
-    package var failures: [String]
+    package var findings: [Finding]
+    /// The quality checks that have applied.
+    package var judged: Set<QualityCheck>
     package var trace: UInt64
     package var events: UInt64
     package var virtualMilliseconds: UInt64
@@ -279,22 +285,28 @@ package struct Outcome: Sendable {
     package var lines: [String]
     /// Frames that nodes received, as many of each kind as were asked for.
     package var samples: [[UInt8]]
+
+    package var failures: [String] { findings.map(\.text) }
 }
 
 extension Scenario {
     /// Runs the scenario with that seed. All nodes follow `rules`.
+    ///
+    /// - Parameter isSought: ends the run early, at the first such finding.
     package func run(
         seed: UInt64,
         rules: NodeRules = NodeRules(),
         isLogging: Bool = false,
         samplesPerKind: UInt64 = 0,
-        onLine: ((String) -> Void)? = nil
+        onLine: ((String) -> Void)? = nil,
+        endsAt isSought: (Finding) -> Bool = { _ in false }
     ) -> Outcome {
         var options = WorldOptions(seed: seed)
         options.nodes = nodes
         options.replicas = replicas
         options.hasWitness = hasWitness
         options.workers = workers
+        (options.isDrawn, options.skewMilliseconds) = (isDrawn, skewMilliseconds)
         options.seedCount = seedCount
         options.hasOrderedIDs = hasOrderedIDs
         options.program = program
@@ -321,41 +333,24 @@ extension Scenario {
         world.run(milliseconds: 2000)
         var strictErrors: UInt64?
         for step in steps {
-            guard world.failures.count < 5 else { break }
+            guard world.findings.count(where: \.isFatal) < 5, !world.findings.contains(where: isSought) else { break }
             if step.effect != .none { world.monitor.isDisturbed = true }
-            if step.effect == .generalFault { world.faults.noteFault(of: .everything) }
+            if step.effect == .generalFault {
+                world.faults.noteFault(of: .everything)
+                world.quality.suspend(at: world.time)
+            }
             world.watch.prepare(for: step)
             perform(step, world, &strictErrors)
         }
-        // Heal all faults. The cluster must then settle and answer every request.
-        world.heal()
-        world.removeClones()
-        for node in world.members {
-            world.resume(node.index)
-            node.syncMilliseconds = 0
-            node.clock.slew(thousandths: 0, at: world.time)
-        }
-        if world.failures.isEmpty {
-            world.startAll()
-            world.settle(within: 90_000)
-        }
-        if world.failures.isEmpty {
-            world.run(milliseconds: 1000)
-            world.awaitTierUse()
-            world.stopWorkload()
-            world.applications?.finish()
-            _ = world.run(atMostMilliseconds: 13_000) { world.clients.allSatisfy(\.isIdle) }
-            let waiting = world.clients.count { !$0.inFlight.isEmpty }
-            if waiting > 0 { world.fail("\(waiting) clients wait for ever") }
-            world.checkLookups()
-        }
+        if !world.findings.contains(where: isSought) { finish(world) }
         checkStrict(world, strictErrors)
         world.checkRaces()
         if load.hasLocalReads || load.hasNodeLocalReads { world.log("local reads: \(world.localReadCount)") }
         let kinds = Frame.Kind.allCases.filter { world.frames[Int($0.rawValue)] > 0 }
         world.log("frames: " + kinds.map { "\($0) \(world.frames[Int($0.rawValue)])" }.joined(separator: ", "))
         return Outcome(
-            failures: world.failures,
+            findings: world.findings,
+            judged: world.judged,
             trace: world.trace,
             events: world.events,
             virtualMilliseconds: world.time / 1_000_000,
@@ -370,9 +365,31 @@ extension Scenario {
         )
     }
 
+    /// Heals all faults. The cluster must then settle and answer every request, whatever was found before.
+    private func finish(_ world: World) {
+        world.heal()
+        world.removeClones()
+        for node in world.members {
+            world.resume(node.index)
+            node.syncMilliseconds = 0
+            node.clock.slew(thousandths: 0, at: world.time)
+        }
+        world.startAll()
+        world.settle(within: 90_000)
+        if world.findings.contains(where: { $0.kind == .liveness }) { return }
+        world.run(milliseconds: 1000)
+        world.awaitTierUse()
+        world.stopWorkload()
+        world.applications?.finish()
+        _ = world.run(atMostMilliseconds: 13_000) { world.clients.allSatisfy(\.isIdle) }
+        let waiting = world.clients.count { !$0.inFlight.isEmpty }
+        if waiting > 0 { world.fail(.liveness, "\(waiting) clients wait for ever") }
+        world.checkLookups()
+    }
+
     private func checkStrict(_ world: World, _ before: UInt64?) {
         guard let before, world.monitor.errors > before else { return }
-        world.fail("\(world.monitor.errors - before) errors during a planned change")
+        world.fail(.quality(.noCause), "\(world.monitor.errors - before) errors during a planned change")
     }
 
     private func perform(_ step: Step, _ world: World, _ strictErrors: inout UInt64?) {
@@ -412,7 +429,7 @@ extension Scenario {
         case .stop(let index): world.stop(index)
         case .awaitEnd(let index, let limit):
             if !world.run(atMostMilliseconds: limit, until: { !world.isAlive(index) }) {
-                world.fail("\(world.nodes[index].name) has not ended after \(limit) ms")
+                world.fail(.liveness, "\(world.nodes[index].name) has not ended after \(limit) ms")
             }
         case .awaitReady(let index, let limit): world.awaitReady(index, within: limit)
         case .awaitVoters(let count, let limit, let nodes): world.awaitVoters(count, without: nodes, within: limit)
@@ -433,6 +450,7 @@ extension Scenario {
         case .flushLater(let seconds): world.flushAll(afterSeconds: seconds)
         case .loss(let thousandths): world.network.lossThousandths = thousandths
         case .lossOfAll(let thousandths): world.loseOfAll(thousandths)
+        case .clientLoss(let thousandths): world.network.clientLossThousandths = thousandths
         case .slow: world.network.slowOneIn = 5
         case .late(let milliseconds): world.delayAll(milliseconds)
         case .beginStrict: strictErrors = world.monitor.errors
@@ -521,9 +539,8 @@ extension Scenario {
         }
     }
 
-    /// How long a single loss may stop writes to a slice, and leave it without a primary, in milliseconds: what the present
-    /// design reaches. The goal is 1,000.
-    static let takeoverMillisecondsMax: UInt64 = 2000
+    /// How long a single loss may stop writes to a slice, and leave it without a primary (P6).
+    static let takeoverMillisecondsMax: UInt64 = 1000
 
     /// The scenarios that are run by name.
     package static let all =

@@ -22,8 +22,6 @@ struct MachineFaults {
     private var hasRetired = false
     private let firstProgram: ClusterVersion
     private let hasOneSeed: Bool
-    /// False once a changed setting has removed the bound on a takeover.
-    private(set) var keepsTakeoverBound = true
 
     /// `isPlain`: the cluster starts with the usual seeds and the newest program.
     init(seed: UInt64, nodes: Int, isPlain: Bool) {
@@ -33,8 +31,8 @@ struct MachineFaults {
         let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         everSeeds = hasOneSeed ? [0] : [0, 1, 2]
-        // The previous release's cluster may be at any of its versions.
-        firstProgram = startsOld ? ClusterVersion(1 + UInt16(seed % 4)) : .newest
+        // The previous release's cluster is finalized, or still at an earlier version.
+        firstProgram = startsOld ? ClusterVersion(min(5, 1 + UInt16(seed % 7))) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
         mayRollBack = startsOld
         isFinalized = !startsOld
@@ -203,7 +201,7 @@ struct MachineFaults {
     private mutating func changePrograms() -> Steps {
         let victim = member()
         if outdated.contains(victim) ? flip() : mayRollBack && flip() {
-            return install(outdated.contains(victim) ? .newest : .oldestMember, on: victim)
+            return install(outdated.contains(victim) ? .newest : firstProgram.requiredOfMembers, on: victim)
         }
         var steps = Self.calm
         for index in outdated.sorted() { steps += install(.newest, on: index) + [Self.settle] }
@@ -225,11 +223,9 @@ struct MachineFaults {
         let first = [member()]
         if Int.random(in: 0..<3, using: &random) > 0 {
             let replicas = Int.random(in: 0...2, using: &random)
-            if replicas == 0 { keepsTakeoverBound = false }
             return [.setReplicas(replicas, first), run(10...1500), .setReplicas(replicas, members), run(10...2000)]
         }
         let policy = PartitionPolicy.allCases.randomElement(using: &random) ?? .safe
-        if policy != .safe { keepsTakeoverBound = false }
         return [.setPartition(policy, first), run(10...1500), .setPartition(policy, members), run(10...2000)]
     }
 }

@@ -20,6 +20,15 @@ struct OperationDraw {
             let wait = run(isDrawn(oneIn: 2) ? 2000...9000 : 11_500...14_000)
             return OverlapDraw.sicken(members, using: &random) + [wait, .heal]
         }
+        if isDrawn(oneIn: 40) {
+            // A machine that fails slowly must cost no item.
+            let (victim, sickness) = (machines.member(), Sickness.allCases.randomElement(using: &random) ?? .stutter)
+            return MachineFaults.calm
+                + [.sicken(victim, sickness), run(200...2500), .crash(victim), run(1000...2000), .heal, .start(victim)]
+        }
+        if isDrawn(oneIn: 30) {
+            return deleteInOutage(of: members.shuffled(using: &random).dropLast(members.count / 2))
+        }
         if isDrawn(oneIn: 30), let steps = machines.addStrangers() { return steps }
         if isDrawn(oneIn: 25), let steps = machines.replaceInTurn() {
             // A zone may be left without a node.
@@ -62,6 +71,15 @@ struct OperationDraw {
         let place = Int.random(in: steps.indices, using: &random)
         steps += MachineFaults.calm + [.run(500), .setCacheAside(true), .run(1000)]
         steps.insert(.setCacheAside(false), at: place)
+    }
+
+    /// The outage outlasts the deletes' deadline, so they have to be kept.
+    private mutating func deleteInOutage(of victims: ArraySlice<Int>) -> [Step] {
+        let outage =
+            victims.map(Step.pause) + [.deleteBatch(timeout: 300), run(5600...6500)] + victims.map(Step.resume)
+        return MachineFaults.calm + [.run(400), .storeBatch(50), .run(1000)] + outage + MachineFaults.calm + [
+            .checkBatch
+        ]
     }
 
     private mutating func loseQuorum(_ victims: ArraySlice<Int>) -> [Step] {

@@ -33,8 +33,6 @@ struct OverlapDraw {
         let hasSickness = isDrawn(oneIn: 16) && !isPlain && !replacesDirectory
         let hasDeletes = isDrawn(oneIn: 16) && !isPlain
         guard hasChange || hasSickness || hasDeletes else { return false }
-        // The bound on a takeover holds for single faults only.
-        if hasChange || hasSickness { fault.removeAll(where: \.isTiming) }
         if hasDeletes { fault.insert(.deleteBatch(timeout: 300), at: (fault.firstIndex(where: \.isFault) ?? 0) + 1) }
         if hasChange { addChange(to: &fault, members, &machines) }
         if hasSickness { fault = Self.sicken(members, using: &random) + [run(0...5000)] + fault + [.heal] }
@@ -52,7 +50,7 @@ struct OverlapDraw {
         let start = steps.lastIndex { if case .awaitReady = $0 { true } else { false } } ?? 0
         let ranges = steps[start...].split { if case .settle = $0 { true } else { false } }.compactMap {
             part -> Range<Int>? in
-            part.firstIndex { $0.isFault || $0.isTiming }.map { $0..<part.endIndex }
+            part.firstIndex(where: \.isFault).map { $0..<part.endIndex }
         }
         return ranges.randomElement(using: &random)
     }
@@ -99,13 +97,6 @@ extension Scenario.Step {
     fileprivate var replacesDirectory: Bool {
         switch self {
         case .wipe, .restore, .replaceMachine, .clone: true
-        default: false
-        }
-    }
-
-    fileprivate var isTiming: Bool {
-        switch self {
-        case .beginTimes, .endTimes: true
         default: false
         }
     }

@@ -54,11 +54,11 @@ extension Scenario {
             expectContinued n2; moveClients
             """,
             """
-            \(three) program=4 finalizeDelay=1000; holdUpgrade n1; \(roll.joined(separator: "; ")); resumeUpgrade \(node); \
+            \(three) program=5 finalizeDelay=1000; holdUpgrade n1; \(roll.joined(separator: "; ")); resumeUpgrade \(node); \
             awaitVersion \(newest) 5000; setReplicas 2 n1 n2 n3; awaitReplicas 2 5000; keepLeases 500
             """,
             """
-            \(three) gateways=\(gateways); stopWrites; run 100; beginTimes; pause \(node); run 1500; endReadTimes 100; \
+            \(three) gateways=\(gateways); stopWrites; run 100; beginTimes; pause \(node); run 1500; endReadTimes 100; endTimes 1000; \
             resume \(node); run 500; \(settle); expectFenced \(node); compareReadItems \(node); compareSurplus \(node); \
             compareFrequencies
             """,

@@ -6,15 +6,31 @@ extension Scenario {
     /// Draws a fault schedule from the seed. `links` adds losses and delays on connections. `isPlain` uses the default
     /// clients and nodes, which are otherwise random too.
     package static func random(seed: UInt64, links: Bool = false, isPlain: Bool = false, size: Int? = nil) -> Scenario {
-        guard !isPlain, var scenario = opening(seed: seed) else {
-            return drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...5).withPartialSaves(
-                seed: seed
-            )
+        var scenario: Scenario
+        if !isPlain, let opening = opening(seed: seed) {
+            let rest = drawn(seed: seed, links: links, isPlain: true, size: opening.nodes, faults: 1...1)
+            scenario = opening
+            scenario.name = rest.name
+            scenario.steps += MachineFaults.calm + rest.steps
+        } else {
+            scenario = drawn(seed: seed, links: links, isPlain: isPlain, size: size, faults: 2...5)
+                .withPartialSaves(seed: seed)
         }
-        let rest = drawn(seed: seed, links: links, isPlain: true, size: scenario.nodes, faults: 1...1, isTimed: false)
-        scenario.name = rest.name
-        scenario.steps += MachineFaults.calm + rest.steps
+        scenario.isDrawn = true
+        scenario.drawClocks(seed: seed)
         return scenario
+    }
+
+    /// Half of the seeds have clocks that agree, so that the quality checks apply. These end with a single crash, for P6.
+    private mutating func drawClocks(seed: UInt64) {
+        var random = Xoshiro256(seed: seed ^ 0x736b_6577)
+        guard Bool.random(using: &random) else { return }
+        skewMilliseconds = 100
+        let retired = steps.compactMap { if case .retire(let node) = $0 { node } else { nil } }
+        guard replicas > 0, let victim = (0..<nodes).filter({ !retired.contains($0) }).randomElement(using: &random)
+        else { return }
+        let crash: Step = Bool.random(using: &random) ? .crash(victim) : .powerLoss(victim)
+        steps += MachineFaults.calm + [.run(3200), crash, .run(1500)]
     }
 
     private static func drawn(
@@ -22,8 +38,7 @@ extension Scenario {
         links: Bool,
         isPlain: Bool,
         size: Int?,
-        faults: ClosedRange<Int>,
-        isTimed: Bool = true
+        faults: ClosedRange<Int>
     ) -> Scenario {
         var random = Xoshiro256(seed: seed ^ 0x7363_656e_6172_696f)
         var nodes = size ?? [3, 5, 5, 5, 6, 7].randomElement(using: &random) ?? 5
@@ -47,21 +62,14 @@ extension Scenario {
         let isSequential = Bool.random(using: &random)
         /// In a sequential schedule each fault ends before the next. Otherwise faults may overlap.
         func mended() -> [Step] { isSequential || Bool.random(using: &random) ? [.heal] : [] }
-        /// The bound on write stalls (P6) is checked for single faults only, because overlapping ones add up. With only
-        /// two nodes or without replicas there is no failover.
-        let isTimed = isTimed && isSequential && nodes >= 3 && replicas > 0 && shape?.isSafe != false
-        func timed(_ steps: [Step]) -> [Step] {
-            isTimed && machineFaults.keepsTakeoverBound
-                ? [.beginTimes] + steps + [.endTimes(takeoverMillisecondsMax)] : steps
-        }
         func addProcessOrNetworkFault() {
-            switch Int.random(in: 0..<(links ? 19 : 13), using: &random) {
+            switch Int.random(in: 0..<(links ? 22 : 13), using: &random) {
             case 0:
                 let victim = node()
-                steps += timed([.crash(victim), lasting(10...12_000)]) + [.start(victim)]
+                steps += [.crash(victim), lasting(10...12_000), .start(victim)]
             case 1:
                 let victim = node()
-                steps += timed([.powerLoss(victim), lasting(10...15_000)]) + [.start(victim)]
+                steps += [.powerLoss(victim), lasting(10...15_000), .start(victim)]
             case 2, 3:
                 let victim = node()
                 steps += [.pause(victim), lasting(100...12_000), .resume(victim)]
@@ -75,7 +83,7 @@ extension Scenario {
                 steps += [.cut(from: left, to: right), lasting(200...15_000), .heal]
             case 6:
                 let (left, right) = pair()
-                steps += timed([.reset(left, right), .run(time(100...2000))])
+                steps += [.reset(left, right), .run(time(100...2000))]
             case 7:
                 let victim = node()
                 steps += [.drain(victim), .run(time(50...3000))]
@@ -90,6 +98,7 @@ extension Scenario {
                 machineFaults.noteAddedNode()
             case 13, 14, 15, 16: steps += [.lossOfAll(time(20...300)), lasting(500...10_000)] + mended()
             case 17, 18: steps += [.late(time(2...60)), lasting(500...8000)] + mended()
+            case 19, 20, 21: steps += [.clientLoss(time(10...150)), lasting(1000...8000)] + mended()
             default: steps += [Bool.random(using: &random) ? .flushAll : .flushLater(time(1...3))]
             }
         }
@@ -188,15 +197,7 @@ extension Scenario {
             .delayFeeds(milliseconds),
         ]
         let fault = faults[Int.random(in: faults.indices, using: &random)]
-        // Not while requests are timed.
-        var isTimed = false
-        let places = steps.indices.filter { index in
-            defer {
-                if case .beginTimes = steps[index] { isTimed = true }
-                if case .endTimes = steps[index] { isTimed = false }
-            }
-            return !isTimed
-        }
+        let places = Array(steps.indices)
         // Half of them directly follow a planned change of a node, if there is one.
         let meetings = places.filter { $0 > 0 && steps[$0 - 1].effect == .plannedChange }
         let choices = !meetings.isEmpty && Bool.random(using: &random) ? meetings : places

@@ -13,7 +13,7 @@ package struct Schedule: Sendable {
     enum Option: String, CaseIterable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
-        case pipeline, fillDelay
+        case pipeline, fillDelay, drawn, skew
         case sessions, afterOutage
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
@@ -54,6 +54,10 @@ package struct Schedule: Sendable {
     /// The text that reproduces this scenario.
     package var text: String {
         var options = ["nodes=\(scenario.nodes)", "replicas=\(scenario.replicas)"]
+        if scenario.isDrawn { options.append("drawn=true") }
+        if scenario.skewMilliseconds != WorldOptions.skewMillisecondsMax {
+            options.append("skew=\(scenario.skewMilliseconds)")
+        }
         if scenario.hasWitness { options.append("witness=true") }
         if scenario.workers != 1 { options.append("workers=\(scenario.workers)") }
         if scenario.seedCount != 3 { options.append("seeds=\(scenario.seedCount)") }
@@ -111,6 +115,29 @@ package struct Schedule: Sendable {
         return (try? shorter.checkNodes()) == nil ? nil : shorter
     }
 
+    /// The same faults with another interleaving. Variant 0 is this schedule. The odd ones begin a few milliseconds later,
+    /// and the even ones have another load.
+    package func variant(_ number: Int) -> Schedule {
+        var variant = self
+        if number.isMultiple(of: 2) {
+            variant.seed &+= UInt64(number / 2)
+        } else {
+            variant.scenario.steps.insert(.run(UInt64(number)), at: 0)
+        }
+        return variant
+    }
+
+    /// The schedules that lack one of its options.
+    package var withFewerOptions: [Schedule] {
+        let parts = text.split(separator: ";")
+        let options = parts[0].split(separator: " ")
+        let kept = [Option.nodes, .replicas, .seed, .drawn].map { "\($0)=" }
+        return options.filter { option in !kept.contains { option.hasPrefix($0) } }.compactMap { option in
+            let rest = options.filter { $0 != option }.joined(separator: " ")
+            return try? Schedule(([rest[...]] + parts.dropFirst()).joined(separator: ";"))
+        }.filter { $0.text != text }
+    }
+
     private mutating func set(_ word: Substring) throws(ScheduleError) {
         let parts = word.split(separator: "=", maxSplits: 1)
         guard parts.count == 2 else { throw ScheduleError("'\(word)' is no option: write name=value") }
@@ -147,6 +174,8 @@ package struct Schedule: Sendable {
         switch Option(rawValue: String(parts[0])) {
         case .nodes: scenario.nodes = try count(1...Scenario.nodesMax)
         case .replicas: scenario.replicas = try count(0...7)
+        case .drawn: scenario.isDrawn = try flag()
+        case .skew: scenario.skewMilliseconds = Int64(try count(0...Int(WorldOptions.skewMillisecondsMax)))
         case .witness: scenario.hasWitness = try flag()
         case .workers: scenario.workers = try count(1...16)
         case .seeds: scenario.seedCount = try count(1...64)

@@ -11,7 +11,7 @@ extension Scenario.Step {
         case late, beginStrict, endStrict, flushLater, beginTimes, endTimes, endReadTimes, stopWrites, visit
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
-        case limitSavedStore
+        case limitSavedStore, clientLoss
         case cutGateways, slewGateways, localRace
         case reserve, flood, checkReservations
         case flushPrefix, awaitSweep
@@ -70,6 +70,7 @@ extension Scenario.Step {
         case .awaitSweep(let limit): "awaitSweep \(limit)"
         case .loss(let thousandths): "loss \(thousandths)"
         case .lossOfAll(let thousandths): "lossOfAll \(thousandths)"
+        case .clientLoss(let thousandths): "clientLoss \(thousandths)"
         case .slow: "slow"
         case .late(let milliseconds): "late \(milliseconds)"
         case .beginStrict: "beginStrict"
@@ -196,6 +197,7 @@ extension Scenario.Step {
         case .awaitSweep: self = .awaitSweep(try words.number("a time"))
         case .loss: self = .loss(try words.number("a number of thousandths"))
         case .lossOfAll: self = .lossOfAll(try words.number("a number of thousandths"))
+        case .clientLoss: self = .clientLoss(try words.number("a number of thousandths"))
         case .slow: self = .slow
         case .late: self = .late(try words.number("a time"))
         case .beginStrict: self = .beginStrict
@@ -327,7 +329,7 @@ extension Scenario.Step {
             .copyDisk(let left, let right), .swapAddresses(let left, let right):
             [left, right]
         case .run, .settle, .addNode, .heal, .loseZone, .flushAll, .flushOther, .flushLater, .loss, .lossOfAll, .slow,
-            .late, .linkRace,
+            .late, .clientLoss, .linkRace,
             .beginStrict,
             .endStrict, .beginTimes, .endTimes, .startAll, .removeClones, .allowSecondCluster, .awaitService,
             .keepLeases, .awaitVersion, .awaitReplicas, .bearLoad, .watchResync, .compareReplicas,
@@ -389,7 +391,8 @@ extension Scenario.Step {
             .replaceMachine, .slowDisk, .setClock, .slewClock, .breakDisk, .restoreDisk, .copyDisk, .sicken,
             .cutGateways, .slewGateways:
             .fault
-        case .loss, .lossOfAll, .slow, .late, .form, .allowSecondCluster, .bearLoad, .diskRace, .nearRace, .linkRace,
+        case .loss, .lossOfAll, .clientLoss, .slow, .late, .form, .allowSecondCluster, .bearLoad, .diskRace, .nearRace,
+            .linkRace,
             .outageRace, .localRace:
             .generalFault
         }

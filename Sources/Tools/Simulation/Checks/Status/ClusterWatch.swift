@@ -23,6 +23,8 @@ final class ClusterWatch {
     private var truth = TruthCheck()
     private var settledAt: UInt64 = 0
     private var departing: [Process] = []
+    /// When a machine last announced its stop. The re-replication delay counts from there. Looked up only.
+    private var announcedAt: [Int: UInt64] = [:]
     private(set) var outages = OutageRecord()
 
     init(_ world: World) { self.world = world }
@@ -51,6 +53,7 @@ final class ClusterWatch {
     func noteDeparture(of process: Process) {
         departing.removeAll { !$0.isAlive }
         departing.append(process)
+        announcedAt[process.node.index] = world.time
     }
 
     func noteRequests(bytes: Int) { items.noteRequests(bytes: bytes) }
@@ -65,7 +68,10 @@ final class ClusterWatch {
                     && hasWorkingPath(process.node.index, $0.node.index)
             })
         else { return }
-        world.fail("ITEMS: \(process.node.name) has evicted an unreadable item that \(other.node.name) still has")
+        world.fail(
+            .quality(.items),
+            "ITEMS: \(process.node.name) has evicted an unreadable item that \(other.node.name) still has"
+        )
     }
 
     /// To a node, a peer behind a faulty path looks like one that has crashed.
@@ -88,7 +94,7 @@ final class ClusterWatch {
     }
 
     private func report(_ finding: Finding?) {
-        if let finding { world.fail(finding.text) }
+        if let finding { world.fail(finding.kind, finding.text) }
     }
 
     // MARK: - Faults
@@ -97,6 +103,7 @@ final class ClusterWatch {
     func look() {
         if exchange(&settledAt, with: world.monitor.calmSince) != settledAt { items.noteSettled() }
         let failed = faults.update(presentFaults(), at: world.time)
+        world.noteLastingFaults(faults)
         outages.note(faults, failed: failed.filter { !world.monitor.stopped.contains($0) }, at: world.time)
         for machine in failed {
             noteFailure(of: machine)
@@ -202,21 +209,22 @@ final class ClusterWatch {
         func hasJustLasted(since start: UInt64) -> Bool {
             start + delay <= world.time + Self.lagNanoseconds && start + delay > settledAt
         }
-        for index in faults.indices where faults[index] == .down && hasJustLasted(since: faults.since(index)) {
-            items.noteShrinking()
+        for index in faults.indices {
+            let isStopping = faults[index] == .down || world.nodes[index].process?.wasToldToStop == true
+            if faults[index] == .down, hasJustLasted(since: faults.since(index)) { items.noteShrinking() }
+            if isStopping, announcedAt[index].map(hasJustLasted) == true { items.noteShrinking() }
         }
         let owners = (running.map { $0.control.replicas }.max() ?? 0) + 1
         // A node may evict a large value for a small one, or for a large write that came just before the fault.
         let batchBytes = world.options.load.largeOneIn > 0 ? running.count << 20 : 0
-        report(
-            items.judge(
-                isCalm: !world.monitor.isDisturbed,
-                ownerCount: owners,
-                slackBytes: batchBytes,
-                at: world.time,
-                stored: itemSizes
-            )
+        let finding = items.judge(
+            isCalm: !world.monitor.isDisturbed,
+            ownerCount: owners,
+            slackBytes: batchBytes,
+            at: world.time,
+            stored: itemSizes
         )
+        if finding != nil || items.isWatching, world.applies(.items, since: world.time) { report(finding) }
     }
 
     /// Whether the process has to copy a slice to another node, because no healthy replica of it stays.
@@ -263,7 +271,7 @@ final class ClusterWatch {
     private func checkNames(_ reports: [Report]) {
         for index in faults.indices {
             guard let fault = faults[index], let patience = TruthCheck.patienceNanoseconds(for: fault),
-                world.time - faults.changedAt >= patience
+                world.time - faults.changedAt >= patience, world.applies(.truth, since: world.time - patience / 2)
             else { continue }
             var culprit = TruthCheck.Culprit(machine: index, fault: fault, names: [world.nodes[index].name])
             if case .brokenLinks(let peers) = fault { culprit.names += peers.map { world.nodes[$0].name } }

@@ -16,6 +16,8 @@ struct ItemsCheck {
     /// Whether the cluster has had less room for a good reason since it last settled.
     private(set) var hasShrunk = false
 
+    var isWatching: Bool { storedBytes > 0 }
+
     mutating func noteRequests(bytes: Int) { requestBytes.present += bytes }
 
     mutating func noteEviction(of hash: UInt64) { evictedBytes += sizes.removeValue(forKey: hash) ?? 0 }
@@ -42,6 +44,7 @@ struct ItemsCheck {
         if !hasShrunk, evictedBytes > explained + slackBytes + storedBytes / Self.slackOneIn {
             defer { endPeriod() }
             return Finding(
+                kind: .quality(.items),
                 text: "ITEMS: \(evictedBytes) of \(storedBytes) bytes were evicted, writes explain \(explained),"
                     + " and no member was down for the re-replication delay"
             )

@@ -88,6 +88,7 @@ struct ServiceCheck {
         guard waited > fenceDelayMilliseconds * 1_000_000 + Self.recoveryNanoseconds else { return nil }
         let isByReplacement = exchange(&promise, with: .nothing) == .quorum
         return Finding(
+            kind: .liveness,
             text:
                 "SERVICE: \(outage.text) after \(waited / 1_000_000) ms, although every fault was within the tolerance"
                 + (isByReplacement ? " of a cluster with as many ready members" : " that status showed")

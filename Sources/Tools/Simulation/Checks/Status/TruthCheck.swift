@@ -63,7 +63,7 @@ struct TruthCheck {
     mutating func judgeAnnouncement(of process: Int) -> Finding? {
         guard let announcement = announcements.removeValue(forKey: process) else { return nil }
         if let lastLossAt, lastLossAt >= announcement.settledAt { return nil }
-        return Finding(text: "TRUTH: \(announcement.text), but nothing was lost")
+        return Finding(kind: .quality(.truth), text: "TRUTH: \(announcement.text), but nothing was lost")
     }
 
     // MARK: - Names
@@ -109,6 +109,7 @@ struct TruthCheck {
         guard isComplete, tally.unnamed > tally.named, !isNamed else { return nil }
         reportedChange = faultsChangedAt
         return Finding(
+            kind: .quality(.truth),
             text: "TRUTH: \(culprit.names[0]) \(culprit.fault.text) for \((time - faultsChangedAt) / 1_000_000) ms,"
                 + " and \(observer.name) says '\(lines.joined(separator: "; "))'"
         )
