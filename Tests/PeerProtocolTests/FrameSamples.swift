@@ -120,6 +120,7 @@ enum FrameSamples {
                 )
             ),
             .healthProbe(HealthProbe(number: random.next(), isFullSize: false, isEcho: true, pausedMilliseconds: 7)),
+            .healthProbe(indirectEcho),
             .health(health),
             .outageQuery(askedAt: Instant(nanoseconds: random.next())),
             .outageAnswer(outageAnswer(&random)),
@@ -518,4 +519,10 @@ extension FrameSamples {
         ]
         return report
     }
+}
+
+private var indirectEcho: HealthProbe {
+    var echo = HealthProbe(number: 1 << 63, isFullSize: true, isEcho: true)
+    (echo.suspect, echo.silentMilliseconds) = (NodeID(high: 1, low: 2), 70)
+    return echo
 }

@@ -29,7 +29,9 @@ package struct HealthProbe: Hashable, Sendable {
         guard flags < 4 else { throw MalformedBytes() }
         isFullSize = flags & 1 != 0
         isEcho = flags & 2 != 0
-        if fields.remaining > 0 { (suspect, silentMilliseconds) = (try fields.nodeID(), try fields.integer()) }
+        if fields.remaining > 0, try fields.integer(UInt8.self) != 0 {
+            (suspect, silentMilliseconds) = (try fields.nodeID(), try fields.integer())
+        }
         if isFullSize { _ = try padding.bytes(Self.fullSizeBytes) }
     }
 
@@ -37,6 +39,7 @@ package struct HealthProbe: Hashable, Sendable {
         buffer.appendInteger(number)
         buffer.appendInteger(pausedMilliseconds)
         buffer.append((isFullSize ? 1 as UInt8 : 0) | (isEcho ? 2 : 0))
+        buffer.append(suspect == nil ? 0 as UInt8 : 1)
         guard let suspect else { return }
         buffer.append(suspect)
         buffer.appendInteger(silentMilliseconds)

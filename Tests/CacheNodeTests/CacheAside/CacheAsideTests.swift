@@ -232,10 +232,21 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         if isStaleFirst { rig.set(first, "new") }
         // All misses have closed, so the next refill lasts. It comes through a third connection.
         rig.ask(first, get)
-        rig.set(rig.client(), "new")
+        rig.set(rig.client(), "newest")
         rig.pass(5000)
-        #expect(rig.value() == "new")
+        #expect(rig.value() == "newest")
         #expect(rig.counts.shortenedRefills == 1)
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `a refill that another connection repeats is judged by the first one's miss`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
+        let first = rig.client()
+        rig.ask(first, get)
+        rig.ask(rig.client(), delete)
+        rig.set(first, "old")
+        rig.set(rig.client(), "old")
+        #expect(rig.value() == nil)
     }
 
     @Test(arguments: CacheAsideRoute.allCases)

@@ -15,6 +15,18 @@ import Testing
         #expect(waits == [true, false, false, false])
     }
 
+    @Test func `slices that share a bucket do not wait for each other`() {
+        var order = WriteOrder()
+        order.began(7)
+        var waits = [order.mustWait(for: 7 + 1024)]
+        order.began(7 + 1024)
+        order.ended(7)
+        waits += [order.mustWait(for: 7), order.mustWait(for: 7 + 1024)]
+        order.ended(7 + 1024)
+        waits.append(order.mustWait(for: 7 + 1024))
+        #expect(waits == [false, false, true, false])
+    }
+
     @Test func `every slice waits for a flush`() {
         var order = WriteOrder()
         order.beganFlush()

@@ -342,7 +342,8 @@ package struct ReplicationControl: Sendable {
             "recordedDrop",
             NodeRules(slices: .without(\.awaitsRecordedDrop)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 clients=40 seed=22; late 20; cut n1 n2; cut n2 n1; run 230; crash n1; run 1500"
+            in: "nodes=3 orderedIDs=true clients=40 keys=200; moveClients; run 200; cut n1 n2; cut n2 n1; run 850; "
+                + "crash n2; run 1500"
         ),
         ReplicationControl(
             "expiredLeases",
