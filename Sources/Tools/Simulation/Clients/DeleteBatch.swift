@@ -51,15 +51,11 @@ struct DeleteBatch {
         }
     }
 
-    /// Fails if an item is left. Kept deletes need cluster version 4, and end with their process. An item that they spare
-    /// because the clocks disagree about its age must be counted.
+    /// Fails if an item is left. Kept deletes need cluster version 4, and end with their process.
     static func check(in world: World) {
         guard let (process, sentAt) = world.batch.receiver, process.isAlive, world.oneClusterSince < sentAt else {
             return
         }
-        // An outage has more failures than `QualityRule` allows, so only its clause about the clocks applies.
-        let isJudged = world.quality.haveClocksAgreed(since: sentAt)
-        if isJudged { world.judged.insert(.keptDeletes) }
         world.run(milliseconds: graceMilliseconds)
         var left: [String] = []
         _ = world.countFailures(of: world.batch.numbers, expecting: .values) {
@@ -68,18 +64,30 @@ struct DeleteBatch {
             if case .values(let values) = answer, !values.isEmpty { left.append(key(number)) }
             return true
         }
-        guard let first = left.first else { return }
-        if let before = world.batch.droppedBefore, let dropped = process.keptDeletes?.statistics.dropped,
+        if !left.isEmpty, let before = world.batch.droppedBefore, let dropped = process.keptDeletes?.statistics.dropped,
             left.count <= dropped - before
         {
             return world.history.use(.droppedDelete)
         }
+        world.judgeKeptDeletes(
+            sentAt: sentAt,
+            leftCount: left.count,
+            "DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(left.first ?? "")"
+        )
+    }
+}
+
+extension World {
+    /// Kept deletes may spare an item only while the clocks disagree about its age, and must count it.
+    func judgeKeptDeletes(sentAt: UInt64, leftCount: Int, _ text: String) {
         var doubtfulCount: UInt64 = 0
-        for member in world.processes where member.gateway == nil {
+        for member in processes where member.gateway == nil {
             member.shards.withEach { doubtfulCount += $0.counters.doubtfulDeletes }
         }
-        let text = "DROPPED DELETES: \(left.count) that \(process.node.name) had received never ran, as of \(first)"
-        if left.count > doubtfulCount { return world.fail(text) }
-        if isJudged { world.fail(.quality(.keptDeletes), text + "; they are counted as doubtful") }
+        if leftCount > doubtfulCount { return fail(text) }
+        // An outage has more failures than `QualityRule` allows, so only its clause about the clocks applies.
+        guard !options.isDrawn || quality.haveClocksAgreed(since: sentAt) else { return }
+        judged.insert(.keptDeletes)
+        if leftCount > 0 { fail(.quality(.keptDeletes), text + "; they are counted as doubtful") }
     }
 }

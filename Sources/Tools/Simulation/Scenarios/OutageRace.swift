@@ -60,6 +60,7 @@ struct OutageRaceScript {
         world.run(milliseconds: 1000)
         if race == .lostQuorum { return loseQuorum() }
         world.partition([0], [1, 2])
+        let sentAt = world.time
         for client in keys.map({ ScriptedClient(world, at: machine).delete($0) }) {
             guard case .error = client.wait() else { return world.fail(.setUp, "a delete has not failed in an outage") }
         }
@@ -68,12 +69,22 @@ struct OutageRaceScript {
         if race == .newerItems { storeAll() }
         if race == .invalidations { invalidateAll() }
         world.heal()
-        if race == .earlyReads { readWhileServiceReturns() }
+        var left: Set<String> = []
+        func note(_ reply: Answer?) { if case .values(let values) = reply { left.formUnion(values.map(\.key)) } }
+        if race == .earlyReads {
+            world.keepReading(keys, at: machine, clients: 4, milliseconds: 1500, pause: 1, check: note)
+        }
         world.settle(within: 60_000)
         world.run(milliseconds: 2000)
         // `History` judges the misses.
         let reply = ScriptedClient(world, at: 2).get(keys).wait()
-        if race != .newerItems { expectNoValue(in: reply) }
+        if race == .newerItems { return }
+        note(reply)
+        world.judgeKeptDeletes(
+            sentAt: sentAt,
+            leftCount: left.count,
+            "STALE: \(left.min() ?? "") has its old value after a delete that failed at \(machine.name)"
+        )
     }
 
     private func loseQuorum() {
@@ -92,10 +103,6 @@ struct OutageRaceScript {
         ScriptedClient(world, at: machine).get(keys).wait()
     }
 
-    private func readWhileServiceReturns() {
-        world.keepReading(keys, at: machine, clients: 4, milliseconds: 1500, pause: 1, check: expectNoValue)
-    }
-
     private func storeAll() {
         let client = ScriptedClient(world, at: 2)
         for key in keys where client.set(key).wait()?.line != "STORED" { world.fail(.setUp, "r\(key) was not stored") }
@@ -106,11 +113,6 @@ struct OutageRaceScript {
         for key in keys { connection.send("md \(world.registers[key]) I\r\n", expecting: .line) { _ in } }
         _ = world.run(atMostMilliseconds: World.clientPatienceMilliseconds) { connection.isIdle }
         connection.close()
-    }
-
-    private func expectNoValue(in reply: Answer?) {
-        guard case .values(let values) = reply, let value = values.first else { return }
-        world.fail("STALE: \(value.key) has its old value after a delete that failed at \(machine.name)")
     }
 }
 
