@@ -188,8 +188,8 @@ extension World {
     /// A member has applied a quarantine. Only the leader does so at once; others may replay it long after its cause.
     func checkQuarantine(of name: String, _ evidence: SickEvidence, at process: Process) {
         guard process.control.isLogLeader, let index = nodes.firstIndex(where: { $0.name == name }) else { return }
-        // The voters count flaps for a minute, and all other evidence for a few seconds.
-        let start = time - min(time, evidence.cause == .flapping ? 70_000_000_000 : 5_000_000_000)
+        // The voters count flaps for a minute, and all other evidence for 10 s.
+        let start = time - min(time, evidence.cause == .flapping ? 70_000_000_000 : 10_000_000_000)
         let isJudged = applies(.quarantine, since: time - min(time, 2_000_000_000))
         // It counts as a failure, also if only its disk is sick.
         hurt(index)

@@ -24,7 +24,7 @@ struct CrashWatch {
     private static let readMillisecondsMax: UInt64 = 100
     private static let writeMillisecondsMax: UInt64 = 1000
     /// A dead replica delays the writes of the other primaries by this much, or by the longer time if it led the log.
-    private static let replicaMillisecondsMax: (usual: UInt64, ofLeader: UInt64) = (200, 1000)
+    private static let replicaMillisecondsMax: (usual: UInt64, ofLeader: UInt64) = (150, 600)
     private static let watchNanoseconds: UInt64 = 1_400_000_000
 
     private var crash: Crash?

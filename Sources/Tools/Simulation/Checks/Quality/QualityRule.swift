@@ -92,6 +92,7 @@ extension World {
             case .down, .sick, .badDisk: noteFailure(ofMachine: index)
             }
         }
+        for node in members where node.disk?.contents.isDamaged == true { noteFailure(ofMachine: node.index) }
         let gateways = gatewayMachines.compactMap(\.process)
         if network.areGatewaysCut || network.feedsResumeAt > time || gateways.contains(where: \.isPaused) {
             quality.noteFailure(of: .gateways, at: time)
