@@ -12,7 +12,7 @@ permissions:
 jobs:
   search:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300
     container:
       image: swift:6.3-bookworm
     steps:
@@ -20,4 +20,4 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - run: ops/test --search 120
+      - run: ops/test --search 4800
