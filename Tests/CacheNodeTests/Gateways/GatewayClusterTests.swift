@@ -110,19 +110,39 @@ import Testing
         }
     }
 
-    @Test func `gateways that start beside two clusters choose the same one, report the other, and spread`() {
+    @Test func `gateways that start beside two clusters follow most seeds, report the other, and spread`() {
         var ports: Set<UInt16> = []
         for seed in 1...20 as ClosedRange<UInt64> {
             start(seeds: seed % 2 == 0 ? [4, 3, 2] : [2, 3, 4], seed: seed)
-            #expect(followed == "a" && reports == [false], "seed \(seed)")
+            #expect(followed == "b" && reports == [false], "seed \(seed)")
             ports.insert(called)
         }
-        #expect(ports == [1, 2])
+        #expect(ports == [3, 4])
+    }
+
+    @Test(arguments: [Behavior.serving, .withoutLease])
+    private func `a gateway waits while its seeds are divided`(behavior: Behavior) {
+        nodes[3]?.behavior = behavior
+        start(seeds: [1, 3])
+        run(milliseconds: 2000)
+        #expect(followed == nil)
+        nodes[3] = nil
+        run(milliseconds: 500)
+        #expect(followed == "a")
+    }
+
+    @Test func `one outdated seed does not move a gateway that is cut off`() {
+        start(seeds: [1, 2, 3])
+        (nodes[1], nodes[2]) = (nil, nil)
+        run(milliseconds: 5000)
+        #expect(followed == "a" && follower.condition == .cutOff)
     }
 
     @Test func `a gateway stays with its cluster while a node of it responds`() {
-        start(seeds: [1, 2, 3, 4])
-        nodes[1] = nil
+        let others = (nodes.removeValue(forKey: 3), nodes.removeValue(forKey: 4))
+        start(seeds: [2, 3, 4])
+        run(milliseconds: 200)
+        (nodes[1], nodes[3], nodes[4]) = (nil, others.0, others.1)
         nodes[2]?.behavior = .withoutLease
         run(milliseconds: 3000)
         #expect(followed == "a" && follower.condition == .withoutQuorum)
@@ -185,6 +205,7 @@ import Testing
     @Test func `a node that has joined the cluster is followed without a report`() {
         nodes = [1: Node(id: 1, cluster: "a")]
         start(seeds: [1, 5])
+        run(milliseconds: 200)
         nodes[5] = Node(id: 5, cluster: "a")
         nodes[1]?.behavior = .withoutLease
         run(milliseconds: 200)

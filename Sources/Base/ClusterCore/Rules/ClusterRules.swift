@@ -74,8 +74,8 @@ package struct ClusterRules: RuleSet {
     package var refusesLateCalls = true
     /// The same for a gateway's call.
     package var refusesLateGatewayCalls = true
-    /// Gateways that start beside two clusters try their seeds in the same order.
-    package var gatewaysPreferLowestSeed = true
+    /// A gateway chooses the cluster to which most of its seeds lead.
+    package var gatewaysFollowMostSeeds = true
     /// A gateway stays with its cluster while any node of it responds.
     package var gatewaysKeepCluster = true
     /// A gateway that restarts with other seeds forgets its nodes.

@@ -3,15 +3,17 @@ import PeerProtocol
 
 /// Which cluster a gateway belongs to.
 ///
-/// Gateways on different clusters would serve each other stale values. A gateway therefore begins with the cluster of the
-/// lowest seed address that responds, and follows another cluster only when no node of its own responds and a seed names
-/// the other. It recognizes its cluster by the ids of the nodes, which every release sends: addresses are reused.
+/// Gateways on different clusters would serve each other stale values, and one seed can be outdated. A gateway therefore begins
+/// with the cluster to which most of its seeds lead, or most of those that respond. It follows another cluster only when no node
+/// of its own responds and most of all seeds lead there. It recognizes its cluster by the ids of the nodes: addresses are reused.
 struct ClusterChoice {
     /// What to do about an update from an unknown node.
     enum Decision: Equatable {
         /// The node has joined the cluster.
         case follow
         case changeCluster
+        /// The first choice waits for the other seeds.
+        case undecided
         /// `isFirst`: no other cluster has been ignored since the start, or since the last change.
         case ignore(isFirst: Bool)
     }
@@ -37,12 +39,12 @@ struct ClusterChoice {
         ids = addresses.isEmpty || !rules.gatewaysSwitchBySeeds ? [] : previous.ids
     }
 
-    /// Whether any cluster will do.
+    /// Whether no cluster has been chosen.
     var isOpen: Bool { addresses.isEmpty }
 
     /// False if only the node's update can tell.
     func isMember(_ node: NodeID, at address: Endpoint) -> Bool {
-        ids.isEmpty ? isOpen || addresses == [address] : ids.contains(node)
+        ids.isEmpty ? addresses == [address] : ids.contains(node)
     }
 
     /// Returns whether this unknown node is new at the address.
@@ -51,6 +53,8 @@ struct ClusterChoice {
         strangers[address] = (node, now)
         return true
     }
+
+    mutating func noteSilence(at address: Endpoint) { strangers[address] = nil }
 
     /// Without ids, most of the nodes must be at remembered addresses.
     private func isOwn(_ update: TopologyUpdate) -> Bool {
@@ -62,25 +66,46 @@ struct ClusterChoice {
     func candidates(seeds: [Endpoint], failed: Endpoint?, using random: inout Xoshiro256) -> [Endpoint] {
         var members = addresses.shuffled(using: &random)
         if let failed, let index = members.firstIndex(of: failed) { members.swapAt(index, members.count - 1) }
-        let others = seeds.filter { !members.contains($0) }
-        return members + (rules.gatewaysPreferLowestSeed ? others.sorted() : others.shuffled(using: &random))
+        let others = seeds.filter { !members.contains($0) }.shuffled(using: &random)
+        // The first choice need not wait for the silent seeds a second time.
+        return isOpen
+            ? others.filter { strangers[$0] != nil } + others.filter { strangers[$0] == nil } : members + others
     }
 
-    /// The same right after the first choice. All gateways have come to one node, so they spread over its cluster.
-    func candidates(afterChoosingBefore untried: ArraySlice<Endpoint>, using random: inout Xoshiro256) -> [Endpoint] {
-        untried.filter { !addresses.contains($0) }.prefix(Self.checkedSeedsMax) + addresses.shuffled(using: &random)
+    /// The same right after the first choice. The gateways have come to the seeds, and spread over the cluster.
+    func candidates(afterChoosingAmong seeds: [Endpoint], using random: inout Xoshiro256) -> [Endpoint] {
+        seeds.filter { !addresses.contains($0) }.prefix(Self.checkedSeedsMax) + addresses.shuffled(using: &random)
     }
 
-    /// - Parameter isClusterGone: no known node has responded for a whole round of attempts.
+    /// - Parameters:
+    ///   - isClusterGone: no known node has responded for a whole round of attempts.
+    ///   - roundBeganAt: every seed has been tried since a node that was first heard before this.
     mutating func decide(
         about update: TopologyUpdate,
         from address: Endpoint,
         seeds: GatewaySeeds,
-        isClusterGone: Bool
+        isClusterGone: Bool,
+        roundBeganAt: Instant
     ) -> Decision {
         if isOwn(update) { return .follow }
-        let isSeed = strangers[address].map { seeds.include(address, since: $0.since) } ?? false
-        guard isClusterGone || !rules.gatewaysKeepCluster, isSeed || !rules.gatewaysSwitchBySeeds else {
+        let heardAt = strangers[address]?.since ?? .distantFuture
+        let (voters, total) = seeds.voters(like: address, since: isOpen ? Instant(nanoseconds: 0) : heardAt)
+        // A seed leads to the update's cluster if one of its nodes has responded there, or is listed with that address.
+        let votes = voters.count { seed in
+            update.nodes.contains { node in
+                strangers[seed].map { $0.node == node.nodeGeneration.node } ?? (node.cluster == seed)
+            }
+        }
+        let hasMost = rules.gatewaysFollowMostSeeds ? 2 * votes > total : votes > 0
+        if isOpen {
+            let against = voters.count { seed in
+                strangers[seed].map { other in !update.nodes.contains { $0.nodeGeneration.node == other.node } }
+                    ?? false
+            }
+            if hasMost || (heardAt < roundBeganAt && votes > against) { return .follow }
+            return heardAt < roundBeganAt ? .ignore(isFirst: !exchange(&hasIgnoredCluster, with: true)) : .undecided
+        }
+        guard isClusterGone || !rules.gatewaysKeepCluster, hasMost || !rules.gatewaysSwitchBySeeds else {
             return .ignore(isFirst: !exchange(&hasIgnoredCluster, with: true))
         }
         hasIgnoredCluster = false

@@ -30,12 +30,22 @@ struct GatewaySeeds {
 
     var hasAllResults: Bool { names.allSatisfy { results[$0] != nil } }
 
-    /// Whether a seed is this address, or has resolved to it in a lookup that began at that time or later.
-    func include(_ address: Endpoint, since time: Instant) -> Bool {
-        names.contains { name in
-            guard let result = results[name], let validAt = result.validAt else { return false }
-            return result.addresses.contains(address) && (validAt >= time || IPAddress(name.host) != nil)
+    /// The seeds that decide about a cluster that has responded at an address. Only those of its IP version count, because a
+    /// name can have one address of each for a node.
+    ///
+    /// - Returns: the addresses that are seeds or come from a lookup that began at that time or later, and the number of all.
+    func voters(like address: Endpoint, since time: Instant) -> (current: Set<Endpoint>, total: Int) {
+        var (current, all, unresolvedCount) = (Set<Endpoint>(), Set<Endpoint>(), 0)
+        for name in names {
+            let result = results[name] ?? Result()
+            let addresses = result.addresses.filter { $0.address.isV4 == address.address.isV4 }
+            all.formUnion(addresses)
+            if result.addresses.isEmpty { unresolvedCount += 1 }
+            if let validAt = result.validAt, validAt >= time || IPAddress(name.host) != nil {
+                current.formUnion(addresses)
+            }
         }
+        return (current, all.count + unresolvedCount)
     }
 
     /// Makes all names due.
@@ -57,4 +67,8 @@ struct GatewaySeeds {
             addresses.isEmpty ? Result(addresses: earlier ?? []) : Result(addresses: addresses, validAt: began)
         return earlier.map { !addresses.isEmpty && Set(addresses) != Set($0) } ?? true
     }
+}
+
+extension IPAddress {
+    fileprivate var isV4: Bool { if case .v4 = self { true } else { false } }
 }

@@ -115,6 +115,7 @@ package struct TopologyFollower {
         case .pausing(let known, _): ask(known, now, &effects)
         case .idle: beginRound(now, &effects)
         case .connecting, .asking:
+            noteSilence()
             effects.append(.disconnect)
             tryNext(now, &effects)
         }
@@ -130,7 +131,7 @@ package struct TopologyFollower {
         guard case .connecting = state, let lastAddress else { return }
         isCallingMember = cluster.isMember(node, at: lastAddress)
         if isCallingMember, cluster.hasUpdate { noteResponse(at: now) }
-        if !isCallingMember, cluster.noteStranger(node, at: lastAddress, now: now) { seeds.expire() }
+        if !isCallingMember, cluster.noteStranger(node, at: lastAddress, now: now), !cluster.isOpen { seeds.expire() }
         ask(0, now, &effects)
     }
 
@@ -141,41 +142,53 @@ package struct TopologyFollower {
 
     package mutating func disconnected(now: Instant, effects: inout [Effect]) {
         if case .idle = state { return }
+        noteSilence()
         tryNext(now, &effects)
+    }
+
+    private mutating func noteSilence() {
+        if case .connecting = state, let lastAddress { cluster.noteSilence(at: lastAddress) }
     }
 
     package mutating func receive(_ update: TopologyUpdate, now: Instant, effects: inout [Effect]) {
         guard case .asking(let known, _) = state else { return }
         let isFirstChoice = cluster.isOpen
-        guard update.version != 0, isCallingMember || admit(update, &effects) else {
-            if isCallingMember {
+        guard update.version != 0, isCallingMember || admit(update, now, &effects) else {
+            if isCallingMember || (cluster.isOpen && update.version == 0) {
                 heardAt = now
                 round?.hasFoundNodeWithoutLease = true
             }
             effects.append(.disconnect)
             return tryNext(now, &effects)
         }
-        let untried = round.take()?.remaining ?? []
-        (isCallingMember, heardAt) = (true, now)
+        (round, isCallingMember, heardAt) = (nil, true, now)
         adjustClock(to: update.clusterMilliseconds, now, &effects)
         guard update.version != known else { return ask(known, now, &effects) }
         cluster.adopt(update)
         routes.apply(update)
         publish(.following, &effects)
-        guard isFirstChoice, !untried.isEmpty || update.nodes.count > 1 else {
+        let others = isFirstChoice ? seeds.addresses(includesOutdated: false).filter { $0 != lastAddress } : []
+        guard isFirstChoice, !others.isEmpty || update.nodes.count > 1 else {
             state = .pausing(known: update.version, until: now.advanced(byMilliseconds: Self.updateMilliseconds))
             return
         }
-        round = Round(beganAt: now, remaining: cluster.candidates(afterChoosingBefore: untried, using: &random)[...])
+        round = Round(beganAt: now, remaining: cluster.candidates(afterChoosingAmong: others, using: &random)[...])
         effects.append(.disconnect)
         tryNext(now, &effects)
     }
 
     /// Whether to follow an unknown node.
-    private mutating func admit(_ update: TopologyUpdate, _ effects: inout [Effect]) -> Bool {
+    private mutating func admit(_ update: TopologyUpdate, _ now: Instant, _ effects: inout [Effect]) -> Bool {
         guard let lastAddress else { return false }
         let isGone = condition == .cutOff && round.map { heardAt <= $0.beganAt } ?? true
-        let decision = cluster.decide(about: update, from: lastAddress, seeds: seeds, isClusterGone: isGone)
+        let decision = cluster.decide(
+            about: update,
+            from: lastAddress,
+            seeds: seeds,
+            isClusterGone: isGone,
+            roundBeganAt: round?.beganAt ?? startedAt
+        )
+        if decision == .undecided { heardAt = now }
         if decision == .changeCluster || decision == .ignore(isFirst: true) {
             effects.append(.reportOtherCluster(at: lastAddress, isFollowed: decision == .changeCluster))
         }

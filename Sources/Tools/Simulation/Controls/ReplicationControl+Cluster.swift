@@ -197,10 +197,10 @@ extension ReplicationControl {
             like: "the last saved store comes late"
         ),
         ReplicationControl(
-            "gatewaysPreferLowestSeed",
-            NodeRules(cluster: .without(\.gatewaysPreferLowestSeed)),
+            "gatewaysFollowMostSeeds",
+            NodeRules(cluster: .without(\.gatewaysFollowMostSeeds)),
             breaks: .oneClusterOfGateways,
-            like: "gateways beside a second cluster"
+            like: "gateways with an outdated seed"
         ),
         ReplicationControl(
             "gatewaysKeepCluster",

@@ -68,11 +68,19 @@ extension Scenario {
             "gateways restart during a failover",
             [.powerLoss(2), .run(50), .hotRestartGateways, .run(2000), .start(2), settled, .pause(2), .stopGateways]
         ),
-        // The partition leaves g1 only a node without a lease, and the other cluster.
+        withTwoGateways(
+            "gateways with an outdated seed",
+            secondCluster + [
+                .setGatewaySeeds([3, 1, 2]), .restartGateways, .run(500), .restartGateways, .run(500), .crash(0),
+                .crash(1), .crash(2), .run(3000), .startAll, settled,
+            ]
+        ),
+        // The partition leaves g1 only a node without a lease, and the other cluster, which has started later.
         withTwoGateways(
             "gateways beside a second cluster",
             secondCluster + [
-                .setGatewaySeeds([4, 3, 1]), .restartGateways, .run(500), .restartGateways, .run(500),
+                .pause(3), .pause(4), .setGatewaySeeds([4, 3, 1]), .restartGateways, .run(2500), .resume(3), .resume(4),
+                .run(1000),
                 .partition([0], [1, 2]), .run(3000), .heal, settled, .hotRestartGateways, settled,
             ]
         ),

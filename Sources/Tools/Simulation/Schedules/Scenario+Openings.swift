@@ -46,7 +46,7 @@ extension Scenario {
             run 2500; moveClients; run 1000; heal; settle 20000
             """,
             """
-            \(three) gateways=2; addCluster 2; run 3000; setGatewaySeeds n5 n4 n2; restartGateways; run 1000; \
+            \(three) gateways=2; addCluster 2; run 3000; setGatewaySeeds n4 n1 n2; restartGateways; run 1000; \
             setGatewaySeeds n1 n2 n3; restartGateways; removeClones
             """,
             """
