@@ -119,10 +119,9 @@ import Testing
     func `a new id at a member's address retires that member`(seeds: [Int], hasRule: Bool) {
         var simulator = GossipSimulator.running(3, rules: hasRule ? .all : .without(\.allowsAddressReuse))
         simulator.crash(0)
-        // Without seeds and without a listening period, it first bootstraps a cluster of its own.
-        let replacement = simulator.replace(0, name: "other", seeds: seeds, configuration: .init())
+        let replacement = simulator.replace(0, name: "other", seeds: seeds, configuration: .node())
         simulator.run(milliseconds: 6000)
-        #expect(simulator.nodes[replacement].formedCount == (seeds.isEmpty ? 1 : 0))
+        #expect(simulator.nodes[replacement].formedCount == 0)
         #expect(simulator.agrees(up: 3))
         #expect(simulator.view(of: 0, by: 2)?.liveness == (hasRule ? .forgotten : .down))
         // The original member returns at another address.

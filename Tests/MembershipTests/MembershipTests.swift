@@ -72,7 +72,7 @@ private func shown(_ values: [Double]) -> String {
             Issue.record("not seeking")
             return
         }
-        #expect(seeking.majority == 2)
+        #expect(seeking.needed == 3)
         #expect(seeking.agreeing == 1)
         #expect(seeking.contacts.map(\.answer) == [.itself, .silent, .silent])
         // It retries forever, with back-off.
@@ -84,7 +84,7 @@ private func shown(_ values: [Double]) -> String {
         #expect(simulator.upCount == 1)
     }
 
-    @Test func `of two seeds, both are needed; of three, two form and the third joins`() {
+    @Test func `the first bootstrap needs all seeds`() {
         var two = GossipSimulator.cluster(2, seed: 4)
         two.edit(1) { $0.side = 1 }
         two.run(milliseconds: 30_000)
@@ -96,10 +96,10 @@ private func shown(_ values: [Double]) -> String {
         for _ in 0..<3 { _ = three.add(seeds: [0, 1, 2].map(GossipSimulator.seed)) }
         three.start(0)
         three.start(1)
-        #expect(three.run(limitMilliseconds: 2000) { $0.agrees(up: 2) } != nil)
+        three.run(milliseconds: 30_000)
+        #expect(three.nodes.allSatisfy { $0.formedCount == 0 })
         three.start(2)
         #expect(three.run(limitMilliseconds: 2000) { $0.agrees(up: 3) } != nil)
-        #expect(three.nodes.map(\.formedCount) == [1, 1, 0])
     }
 
     @Test func `a node outside the list joins as soon as a seed is up`() {

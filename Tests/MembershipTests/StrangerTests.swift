@@ -72,13 +72,15 @@ import Testing
     @Test func `a former member finds its own cluster without DNS`() {
         addCluster(id: 1)
         run(starting: 0..<2)
+        simulator.call(0) { _ = $0.formWithoutMajority(now: $1, effects: &$2) }
+        simulator.run(milliseconds: 1000)
         simulator.names = [:]
         simulator.restart(2, peers: [0])
         simulator.run(milliseconds: 100)
         #expect(known(by: 2) == [0, 1, 2])
     }
 
-    @Test func `a node without seeds starts alone at such an address, and merges once DNS names it`() {
+    @Test func `a node without seeds starts alone at such an address, and stays apart when DNS names it`() {
         addCluster(id: 1)
         run(starting: 0..<3)
         simulator.crash(2)
@@ -87,8 +89,42 @@ import Testing
         run(starting: [3])
         #expect(known(by: 3) == [3])
         simulator.names["h2"] = simulator.names["h3"]
-        #expect(simulator.run(limitMilliseconds: 5000) { $0.agrees(up: 3) } != nil)
-        #expect(strangers(at: 0) == [] && strangers(at: 3) == [])
+        simulator.run(milliseconds: 6000)
+        #expect(known(by: 3) == [3] && strangers(at: 0)?.count == 1)
+    }
+
+    @Test(arguments: [true, false])
+    func `two clusters stay apart when a seed of one names a node of the other`(isBlank: Bool) {
+        addCluster(id: 1)
+        addCluster(id: isBlank ? nil : 2)
+        run(starting: isBlank ? 0..<3 : 0..<6)
+        move(2, to: 9)
+        move(5, to: 2)
+        simulator.names["h2"] = simulator.names["h5"]
+        run(starting: isBlank ? [3, 4, 5] : [5])
+        #expect(known(by: 0) == [0, 1, 2] && known(by: 5) == [3, 4, 5])
+    }
+
+    @Test func `clusters with different seeds merge if each names the other`() {
+        _ = add(seeds: [0, 1], name: "a", clusterID: 1)
+        _ = add(seeds: [0, 1, 2], name: "b", clusterID: 2)
+        simulator.edit(1) { $0.side = 1 }
+        run(starting: 0..<2)
+        for index in 0..<2 { simulator.call(index) { _ = $0.formWithoutMajority(now: $1, effects: &$2) } }
+        simulator.edit(1) { $0.side = 0 }
+        #expect(simulator.run(limitMilliseconds: 10_000) { $0.agrees(up: 2) } != nil)
+    }
+
+    @Test(
+        arguments: [([3, 0, 1], [0, 1, 2, 6]), ([0, 7], [0, 1, 2, 6]), ([0, 3], nil), ([3, 7, 8], nil)]
+            as [([Int], [Int]?)]
+    )
+    func `a new node with other seeds joins the cluster to which most of them lead`(seeds: [Int], members: [Int]?) {
+        addCluster(id: 1)
+        addCluster(id: 2)
+        run(starting: 0..<6)
+        run(starting: [add(seeds: seeds, name: "new", clusterID: nil)])
+        #expect(known(by: 6) == members && known(by: 3) == [3, 4, 5])
     }
 
     @Test(arguments: [true, false])

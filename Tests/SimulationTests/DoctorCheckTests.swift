@@ -78,7 +78,7 @@ import Testing
         #expect(result.members == [] && result.seeking != nil)
         let texts = result.findings.map(\.text)
         #expect(
-            texts.first?.hasPrefix("n1 is not part of a cluster: 1 of the 2 seeds needed to bootstrap agree;") == true,
+            texts.first?.hasPrefix("n1 is not part of a cluster: 1 of the 3 seeds needed to bootstrap agree;") == true,
             "\(texts)"
         )
         #expect(texts.count { $0.contains("does not answer") } == 2, "\(texts)")

@@ -108,7 +108,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: henge-nodes
-  # With ordered startup, the first pod would wait forever for a majority of the seeds.
+  # With ordered startup, the first pod would wait forever for the other seeds.
   podManagementPolicy: Parallel
   minReadySeconds: 15
   selector:

@@ -22,9 +22,19 @@ struct Introductions: Sendable {
         var lastHeard: Instant
         /// The nonce for the next hello to the node.
         var nonce: UInt32
+        /// From its last hello. A node without seeds has the list that names only itself.
+        var seedListHash: UInt64 = 0
+        var clusterID: UInt64?
+        /// It is not part of a cluster, and never was.
+        var isBlank = false
+        var hasSeeds = true
+        /// Its seeds name this node.
+        var namesThisNode = false
+        /// This node's seeds name it. Nil while they are being resolved.
+        var isNamed: Bool?
         /// The node is blank, has no seeds, and has the name and the address of a member.
         var resemblesMember = false
-        /// This node's decision. Nil while the seeds are being resolved; true is final.
+        /// This node's decision. Nil while it lacks lookups or answers; true is final.
         var isAccepted: Bool?
         /// The other node has found no reason to accept this node.
         var hasRejected = false

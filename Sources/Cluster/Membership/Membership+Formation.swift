@@ -3,17 +3,16 @@ package import ClusterCore
 // How nodes that were started with one list become one cluster, with no node in charge.
 //
 // A node says hello to every seed and every peer that it remembers. If one that answers is part of a cluster, the node
-// pulls its state and is part of it too. If none is, and a majority of the list, this node included, answers each other
-// with the same list and the same settings, the node declares itself `up` and tells the majority to do likewise. Two
-// majorities of one list share a node, so groups that formed apart find each other through it and merge like two sides
-// of a split. A node that is not in the list only joins; a node that lacks a majority waits, for ever if need be: two
-// clusters under one name are worse than none.
+// pulls its state and is part of it too. If none is, and all nodes of the list answer each other with the same list and
+// the same settings, the node declares itself `up` and tells the others to do likewise. A silent seed may be a member of a
+// cluster that is out of reach, so a blank node waits for it, for ever if need be: two clusters under one name are worse
+// than none. A node that is not in the list only joins.
 //
 // A blank node also listens for an existing cluster before it forms one (`BootstrapGuard`). A former member does not
 // need the seeds: it resumes as soon as another node answers, because the cluster log decides whether it may serve.
 
 extension Membership {
-    /// When a majority stops waiting for silent seeds.
+    /// When a node that has enough answers stops waiting for silent contacts.
     var formationDeadline: Instant {
         // A node that remembers peers more likely belongs to a running cluster than to a new one.
         let factor: UInt64 = contacts.hasRemembered && !mayResume ? 3 : 1
@@ -44,7 +43,7 @@ extension Membership {
         finish(now, effects: &effects)
     }
 
-    /// Force bootstrap: forms a cluster with the nodes that answer, without a majority. Returns false if this node is
+    /// Force bootstrap: forms a cluster with the nodes that answer, however few. Returns false if this node is
     /// already part of a cluster or has found one.
     package mutating func formWithoutMajority(now: Instant, effects: inout [MembershipEffect]) -> Bool {
         guard mayFormWithoutMajority(now: now) else { return false }
@@ -354,13 +353,9 @@ extension Membership {
         return result
     }
 
-    /// How many nodes the list has, and whether this node is one of them.
-    private var listSize: (total: Int, hasSelf: Bool) {
-        if contacts.isAloneInList {
-            return (contacts.contacts.count { !$0.isSelf } + 1, true)
-        }
-        let hasSelf = contacts.contacts.contains { $0.isSelf && $0.isSeed }
-        return (contacts.list.count + contacts.unresolvedCount, hasSelf)
+    /// Former members need only a majority, because they found no new cluster log.
+    private func seedsNeeded(of total: Int) -> Int {
+        configuration.wasMember || !configuration.clusterRules.bootstrapNeedsAllSeeds ? total / 2 + 1 : total
     }
 
     mutating func evaluateFormation(_ now: Instant, effects: inout [MembershipEffect]) {
@@ -369,9 +364,9 @@ extension Membership {
         guard joinPull == nil, bootstrap.delay(at: now) == nil,
             !contacts.contacts.contains(where: { $0.answer?.joined == true && isFresh($0.answer, now: now) })
         else { return }
-        let size = listSize
+        let size = contacts.listSize
         let others = agreeing(now)
-        if size.hasSelf, others.count + 1 >= size.total / 2 + 1 || !configuration.rules.bootstrapNeedsQuorum,
+        if size.hasSelf, others.count + 1 >= seedsNeeded(of: size.total) || !configuration.rules.bootstrapNeedsQuorum,
             isWaitOver(now, for: { $0.seesMe })
         {
             found(with: others.map(\.record), now: now, effects: &effects)
@@ -424,7 +419,7 @@ extension Membership {
         inviteWaiting(now: now, effects: &effects)
     }
 
-    /// A node that sees a majority, this one in it, has formed the cluster.
+    /// A node that sees enough seeds, this one among them, has formed the cluster.
     mutating func receiveForm(
         generation: UInt64,
         from sender: NodeID,
@@ -772,10 +767,10 @@ extension Membership {
                 )
             )
         }
-        let size = listSize
+        let size = contacts.listSize
         return MembershipSeeking(
             contacts: result,
-            majority: size.hasSelf ? size.total / 2 + 1 : 0,
+            needed: size.hasSelf ? seedsNeeded(of: size.total) : 0,
             agreeing: agreed.count + (size.hasSelf ? 1 : 0),
             delay: bootstrap.delay(at: now)
         )

@@ -3,8 +3,8 @@ package import ClusterCore
 // Clusters with one name and key stay apart, although one reuses the addresses of the other.
 //
 // All other datagrams name their receiver's id, so only a hello can introduce two nodes. It is accepted if either of the two
-// has evidence that they belong together: it knows the other's id, both have the same cluster id, or its seeds name the
-// other's address. A seed's name counts only by a lookup that began after the other node was first heard at that address.
+// has evidence that they belong together: it knows the other's id, both have the same cluster id, or the seeds show it
+// (`SeedEvidence`). A seed's name counts only by a lookup that began after the other node was first heard at that address.
 //
 // Each hello carries the sender's evidence and decision (`GossipAffiliation`). Release 0.4 sends none, and merges with
 // whoever calls it, so its hellos are always accepted.
@@ -41,7 +41,9 @@ extension Membership {
         guard configuration.clusterRules.mergesNeedSeeds else { return nil }
         let namesReceiver = contacts.seeds.contains { $0.names([endpoint]) && !$0.isName }
         let decision = introductions[endpoint].flatMap { entry in
-            entry.isAccepted.map { GossipAffiliation.Decision(subject: entry.sender, isAccepted: $0) }
+            entry.isAccepted.map {
+                GossipAffiliation.Decision(subject: entry.sender, isAccepted: $0, isNamed: entry.isNamed == true)
+            }
         }
         return GossipAffiliation(clusterID: configuration.clusterID, namesReceiver: namesReceiver, decision: decision)
     }
@@ -61,12 +63,18 @@ extension Membership {
         var entry = introduction(by: hello, at: endpoint, isReply: isReply, now: now)
         let wasStranger = entry.isStranger
         let ownGeneration = NodeGeneration(node: own.id, generation: own.generation)
-        let decision = theirs.decision.flatMap { $0.subject == ownGeneration ? $0.isAccepted : nil }
-        let isWelcome = theirs.namesReceiver || decision == true
+        let decision = theirs.decision.flatMap { $0.subject == ownGeneration ? $0 : nil }
+        let isWelcome = decision?.isAccepted == true
         let before = entry.isAccepted
-        if decision == false { entry.hasRejected = true }
-        entry.isAccepted = before == true || isWelcome || knows(entry, theirs) ? true : seedsName(entry)
+        if decision?.isAccepted == false { entry.hasRejected = true }
+        entry.namesThisNode = theirs.namesReceiver || decision?.isNamed == true
+        entry.isNamed = contacts.seedsName(entry)
+        entry.isAccepted = before == true || isWelcome || knows(entry, theirs) ? true : seedsAccept(entry, now: now)
+        // Two blank nodes have nothing to merge. They learn whether their seeds agree, and decide when one has a cluster.
+        let areBothBlank = isBlank && entry.isBlank && (entry.isNamed == true || entry.namesThisNode)
+        if areBothBlank, entry.isAccepted == false { entry.isAccepted = nil }
         store(entry, wasStranger: wasStranger, effects: &effects)
+        if areBothBlank { return true }
         // A reply admits this node only if its sender has accepted it.
         if entry.isAccepted == true, isWelcome || !isReply { return true }
 
@@ -88,14 +96,16 @@ extension Membership {
     /// A lookup has ended: decides again about the nodes that are not accepted.
     mutating func reconsiderIntroductions(now: Instant, effects: inout [MembershipEffect]) {
         for var entry in introductions.current(at: now) where entry.isAccepted != true {
-            guard let isAccepted = seedsName(entry) else {
+            let before = entry
+            guard let isNamed = contacts.seedsName(entry) else {
                 resolveSeeds(for: entry, repeats: false, now: now, effects: &effects)
                 continue
             }
-            guard isAccepted != entry.isAccepted else { continue }
-            entry.isAccepted = isAccepted
-            store(entry, wasStranger: false, effects: &effects)
-            sendDecision(about: entry, now: now, effects: &effects)
+            entry.isNamed = isNamed
+            entry.isAccepted = seedsAccept(entry, now: now)
+            guard entry.isAccepted != before.isAccepted || isNamed != before.isNamed else { continue }
+            store(entry, wasStranger: before.isStranger, effects: &effects)
+            if entry.isAccepted != nil { sendDecision(about: entry, now: now, effects: &effects) }
         }
     }
 
@@ -123,8 +133,11 @@ extension Membership {
             entry.addresses.insert(contact.endpoint)
             entry.nonce = contact.nonce
         }
+        (entry.clusterID, entry.isBlank) = (hello.affiliation?.clusterID, !hello.joined && !hello.wasMember)
+        entry.hasSeeds = hello.seedListHash != 0
+        entry.seedListHash = entry.hasSeeds ? hello.seedListHash : SeedContacts.hash(of: [record.cluster])
         entry.resemblesMember =
-            hello.seedListHash == 0 && !hello.joined && !hello.wasMember
+            !entry.hasSeeds && entry.isBlank
             && table.peers.contains { $0.record.cluster == record.cluster && $0.record.name == record.name }
         return entry
     }
@@ -138,16 +151,18 @@ extension Membership {
             && contacts.contacts.contains { $0.isRemembered && entry.addresses.contains($0.endpoint) }
     }
 
-    /// Nil if that depends on a lookup that has yet to end.
-    private func seedsName(_ entry: Introductions.Entry) -> Bool? {
-        for seed in contacts.seeds where seed.names(entry.addresses) {
-            // Only a lookup that began after the node was heard shows who has the address now.
-            if !seed.isName { return true }
-            // Without DNS, a reinstalled seed that has no seeds itself would start a second cluster.
-            let isTrusted = seed.lastLookup?.hasFailed == false || entry.resemblesMember
-            if isTrusted, seed.isResolved(since: entry.firstHeard) { return true }
-        }
-        return contacts.seeds.allSatisfy { $0.isResolved(since: entry.firstHeard) } ? false : nil
+    private var isBlank: Bool { stage == .seeking && configuration.clusterID == nil }
+
+    private func seedsAccept(_ entry: Introductions.Entry, now: Instant) -> Bool? {
+        guard configuration.clusterRules.mergesNeedBothSides else { return entry.namesThisNode ? true : entry.isNamed }
+        return SeedEvidence(
+            contacts: contacts,
+            introductions: introductions,
+            own: own.cluster,
+            isBlank: isBlank,
+            now: now
+        )
+        .accepts(entry)
     }
 
     /// - Parameter repeats: also resolve the names that were resolved for this entry a while ago.

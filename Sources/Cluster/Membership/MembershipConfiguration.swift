@@ -89,7 +89,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var lostSeedRetryMilliseconds: UInt64 = 5000
     /// The most lost seeds that are contacted at a time. The probability of a contact is min(1, this / live members).
     package var lostSeedTriesMax = 8
-    /// How long a fresh cluster waits for silent seeds once a majority sees each other; three times that for a node
+    /// How long a node waits for silent contacts once enough seeds see each other; three times that for a node
     /// that remembers peers but does not know that it was a member.
     package var formationPatienceMilliseconds: UInt64 = 1000
     /// A joiner reports itself joined once its hash was equal to others' and held so long (two gossip intervals).

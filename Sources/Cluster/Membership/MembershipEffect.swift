@@ -227,7 +227,7 @@ package struct MembershipSeeking: Hashable, Sendable {
         }
     }
 
-    /// Why a node does not form a cluster yet, even with a majority of the seeds.
+    /// Why a node does not form a cluster yet, even with enough seeds.
     package enum Delay: Hashable, Sendable {
         /// The node has just started, and listens for calls from an existing cluster.
         case listening
@@ -239,7 +239,7 @@ package struct MembershipSeeking: Hashable, Sendable {
 
     package var contacts: [Contact]
     /// How many seeds must see each other, this node included if it is one; 0 where this node can only join.
-    package var majority: Int
+    package var needed: Int
     /// How many do, by what this node knows.
     package var agreeing: Int
     package var delay: Delay?

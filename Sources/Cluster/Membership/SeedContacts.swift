@@ -165,6 +165,18 @@ struct SeedContacts: Sendable {
         nextNonce += 1
     }
 
+    /// Whether a seed names that node. Nil if that depends on a lookup that has yet to end.
+    func seedsName(_ entry: Introductions.Entry) -> Bool? {
+        for seed in seeds where seed.names(entry.addresses) {
+            // Only a lookup that began after the node was heard shows who has the address now.
+            if !seed.isName { return true }
+            // Without DNS, a reinstalled seed that has no seeds itself would start a second cluster.
+            let isTrusted = seed.lastLookup?.hasFailed == false || entry.resemblesMember
+            if isTrusted, seed.isResolved(since: entry.firstHeard) { return true }
+        }
+        return seeds.allSatisfy { $0.isResolved(since: entry.firstHeard) } ? false : nil
+    }
+
     /// Whether a hello of this run had this nonce.
     func isOwn(nonce: UInt32) -> Bool { nonce == invitationNonce || contacts.contains { $0.nonce == nonce } }
 
@@ -208,9 +220,16 @@ struct SeedContacts: Sendable {
         return endpoints.sorted()
     }
 
+    /// How many nodes the list has, and whether this node is one of them.
+    var listSize: (total: Int, hasSelf: Bool) {
+        if isAloneInList { return (contacts.count { !$0.isSelf } + 1, true) }
+        return (list.count + unresolvedCount, contacts.contains { $0.isSelf && $0.isSeed })
+    }
+
     /// Equal for equal lists; never 0 for a list.
-    var listHash: UInt64 {
-        if seeds.isEmpty { return 0 }
+    var listHash: UInt64 { seeds.isEmpty ? 0 : Self.hash(of: list, unresolvedCount: unresolvedCount) }
+
+    static func hash(of list: [Endpoint], unresolvedCount: Int = 0) -> UInt64 {
         var hash = KeyHash.mix(UInt64(unresolvedCount) &+ 1)
         for endpoint in list { hash = KeyHash.hash(Array(endpoint.description.utf8), seed: hash) }
         return hash | 1

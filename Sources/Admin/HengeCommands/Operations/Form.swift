@@ -2,13 +2,13 @@ import Accounts
 import AdminServer
 import ArgumentParser
 
-/// Forces a node to bootstrap a cluster without a majority of its seeds.
+/// Forces a node to bootstrap a cluster without all of its seeds.
 struct Form: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "form",
-        abstract: "Force bootstrap a cluster when most seeds or voters are permanently lost.",
+        abstract: "Force bootstrap a cluster when a seed or most voters are permanently lost.",
         discussion: """
-            Use this command for disaster recovery, in two cases. On a node that is waiting for its seeds, most of \
+            Use this command for disaster recovery, in two cases. On a node that is waiting for its seeds, some of \
             which are permanently gone, it bootstraps a cluster with the seeds that respond. On a member that has lost \
             its quorum because most voters are permanently gone, such as the last node of three, it forks the cluster \
             log and continues without them.

@@ -2,6 +2,8 @@
 package struct ClusterRules: RuleSet {
     /// A blank node does not bootstrap while members of a cluster are calling it.
     package var listensBeforeBootstrap = true
+    /// The first bootstrap needs every seed.
+    package var bootstrapNeedsAllSeeds = true
     /// A former member never bootstraps a new cluster.
     package var membersNeverBootstrap = true
     /// Former members restart without a quorum of the seeds.
@@ -10,6 +12,8 @@ package struct ClusterRules: RuleSet {
     package var olderClusterWins = true
     /// Two clusters merge only if the seeds of one name a member of the other.
     package var mergesNeedSeeds = true
+    /// They also need the same seeds, or the seeds of the other must name a member of the first.
+    package var mergesNeedBothSides = true
     /// A gateway takes another cluster from its seeds only, not from an address that it remembers.
     package var gatewaysSwitchBySeeds = true
     /// A log that a restore has forked is distinguished from the original.

@@ -222,7 +222,9 @@ extension GossipAffiliation {
     fileprivate func encode(into buffer: inout ByteBuffer) {
         buffer.append(Self.entryType)
         buffer.appendInteger(UInt16(1 + (clusterID == nil ? 0 : 8) + (decision == nil ? 0 : 24)))
-        let flags = [namesReceiver, clusterID != nil, decision != nil, decision?.isAccepted == true]
+        let flags = [
+            namesReceiver, clusterID != nil, decision != nil, decision?.isAccepted == true, decision?.isNamed == true,
+        ]
         buffer.append(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let clusterID { buffer.appendInteger(clusterID) }
         guard let subject = decision?.subject else { return }
@@ -241,7 +243,7 @@ extension GossipAffiliation {
         if flags & 2 != 0 { clusterID = try content.integer(UInt64.self) }
         guard flags & 4 != 0 else { return }
         let subject = NodeGeneration(node: try content.nodeID(), generation: try content.integer())
-        decision = Decision(subject: subject, isAccepted: flags & 8 != 0)
+        decision = Decision(subject: subject, isAccepted: flags & 8 != 0, isNamed: flags & 16 != 0)
     }
 }
 

@@ -55,7 +55,7 @@ package enum GossipMessage: Hashable, Sendable {
     /// A node that looks for its cluster, or a member that looks for lost seeds. Answered by `helloReply` or `refuse`.
     case hello(GossipHello)
     case helloReply(GossipHello)
-    /// A majority of the seeds agrees. Asks the receiver to bootstrap too, if it is still in that generation.
+    /// Enough seeds agree. Asks the receiver to bootstrap too, if it is still in that generation.
     case form(generation: UInt64)
     /// Refuses a join, with the reason.
     case refuse(GossipRefusal)
@@ -120,6 +120,8 @@ package struct GossipAffiliation: Hashable, Sendable {
     package struct Decision: Hashable, Sendable {
         package var subject: NodeGeneration
         package var isAccepted: Bool
+        /// The sender's seeds name that node, also by a host name. Release 0.6 ignores it.
+        package var isNamed = false
     }
 
     /// Nil if the sender has never followed a cluster log.

@@ -165,11 +165,11 @@ extension DoctorCheck {
         if let delay = seeking?.delay {
             note("\(own.name) is not part of a cluster: \(delay)")
         } else if let seeking {
-            let form = ", or force bootstrap with 'henge form' if most are permanently lost"
+            let form = ", or force bootstrap with 'henge form' if they are permanently lost"
             note(
-                seeking.majority > 0
+                seeking.needed > 0
                     ? """
-                    \(own.name) is not part of a cluster: \(seeking.agreeing) of the \(seeking.majority) seeds \
+                    \(own.name) is not part of a cluster: \(seeking.agreeing) of the \(seeking.needed) seeds \
                     needed to bootstrap agree; start the other seeds\(condition?.mayForceBootstrap == false ? "" : form)
                     """
                     : "\(own.name) is not part of a cluster, and neither are its seeds: start them, or correct --seeds"

@@ -28,7 +28,7 @@ final class ControlPort: Sendable {
         case order(NodeOrder, node: String, by: String, reply: @Sendable (OrderOutcome) -> Void)
         /// Forgets a member that will not return.
         case forget(node: String, reply: @Sendable (OrderOutcome) -> Void)
-        /// Forces a bootstrap without a majority of the seeds.
+        /// Forces a bootstrap without the silent seeds.
         case form(reply: @Sendable (OrderOutcome) -> Void)
         /// Finalizes, holds or resumes the upgrade.
         case upgrade(UpgradeOrder, reply: @Sendable (OrderOutcome) -> Void)

@@ -1,10 +1,16 @@
 import ClusterCore
 
-// Scenarios in which a second cluster reuses addresses. Of the seeds only n2 moves, because the others are IP addresses.
+// Scenarios in which a second cluster reuses addresses. The seed n2 is a host name, which moves with its machine.
+// The others are IP addresses, and become outdated.
 
 extension Scenario {
     static let ofStrangers: [Scenario] = [
         besideSecondCluster("two clusters swap addresses", [.run(3000), .start(1), .settle(60_000)]),
+        Scenario(
+            "an outdated seed leads to another cluster",
+            nodes: 3,
+            [.addCluster(3), .run(2500), .swapAddresses(2, 5), .start(5), .run(3000), .wipe(5), .start(5), .run(3000)]
+        ),
         besideSecondCluster(
             "a blank node at an address of another cluster",
             [.run(6000), .wipe(1), .start(1), .settle(60_000)]

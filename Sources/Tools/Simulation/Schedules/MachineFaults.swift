@@ -12,8 +12,8 @@ struct MachineFaults {
     /// The numbers of the cluster's machines, and how many machines there are with the removed clones.
     private(set) var members: [Int]
     private var machineCount: Int
-    /// The machines that some process may have as seeds.
-    private var everSeeds: Set<Int>
+    /// Members and blank nodes may have different seed lists, and are then unrelated.
+    private var hasChangedSeeds = false
     /// Members that run the old program.
     private var outdated: Set<Int>
     private var mayRollBack: Bool
@@ -30,7 +30,6 @@ struct MachineFaults {
         machineCount = nodes
         let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
-        everSeeds = hasOneSeed ? [0] : [0, 1, 2]
         // The previous release's cluster is finalized, or still at an earlier version.
         firstProgram = startsOld ? ClusterVersion(min(5, 1 + UInt16(seed % 7))) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
@@ -94,7 +93,7 @@ struct MachineFaults {
     // MARK: - Machines and addresses
 
     mutating func setSeeds(_ seeds: [Int]) -> Scenario.Step {
-        everSeeds.formUnion(seeds)
+        hasChangedSeeds = true
         return .setSeeds(seeds)
     }
 
@@ -116,13 +115,14 @@ struct MachineFaults {
         return steps + [Self.settle]
     }
 
-    /// A second cluster, blank or established, swaps an address with a member. Nil if no member can move: of the seeds
-    /// only n2 does, because the others are IP addresses.
+    /// A second cluster, blank or established, swaps an address with a member, which may outdate a seed. Nil if that is the only
+    /// seed: a node at its address looks like the reinstalled seed.
     mutating func addStrangers() -> [Scenario.Step]? {
-        guard let member = members.filter({ $0 == 1 || !everSeeds.contains($0) }).randomElement(using: &random) else {
-            return nil
-        }
-        let count = Int.random(in: 1...3, using: &random)
+        let member = member()
+        if hasOneSeed, member == 0 { return nil }
+        // A blank node without seeds joins the cluster that names it. The seed n2 is a host name, which moves with its machine.
+        let count = Int.random(in: (member == 1 ? 1 : 2)...3, using: &random)
+        hasChangedSeeds = true
         let stranger = machineCount + Int.random(in: 0..<count, using: &random)
         machineCount += count
         var steps: Steps = [.addCluster(count)] + (flip() ? [] : [run(2000...3000)])
@@ -138,7 +138,9 @@ struct MachineFaults {
         // A new cluster would start at the newest version.
         mayRollBack = false
         let shuffled = members.shuffled(using: &random)
-        let victims = shuffled.prefix(flip() || hasRetired ? 1 : Int.random(in: 1...members.count, using: &random))
+        let victims = shuffled.prefix(
+            flip() || hasRetired || hasChangedSeeds ? 1 : Int.random(in: 1...members.count, using: &random)
+        )
         let intact = shuffled.dropFirst(victims.count)
         let paused = intact.count >= 2 && flip() ? Array(intact.prefix(1)) : []
         var steps = paused.map(Scenario.Step.pause) + victims.map(step)

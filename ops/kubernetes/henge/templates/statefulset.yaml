@@ -25,7 +25,7 @@ metadata:
 spec:
   replicas: {{ .Values.size }}
   serviceName: {{ $fullname }}-nodes
-  # With ordered startup, the first pod would wait forever for a majority of the seeds.
+  # With ordered startup, the first pod would wait forever for the other seeds.
   podManagementPolicy: Parallel
   minReadySeconds: 15
   {{- with .Values.persistentVolumeClaimRetentionPolicy }}
