@@ -74,6 +74,25 @@ private struct Course {
         #expect(course.changes == 1)
     }
 
+    @Test func `two stops leave the third member as the only voter after three seconds`() {
+        var course = Course(3)
+        (course[1].isStopping, course[2].isStopping) = (true, true)
+        course.run(2900)
+        #expect(course.voters == [1, 2, 3])
+        course.run(300)
+        #expect(course.voters == [3])
+    }
+
+    @Test(arguments: [false, true])
+    func `the voters stay if the third member stops too, or is a witness`(isWitness: Bool) {
+        var course = Course(3)
+        (course[1].isStopping, course[2].isStopping, course[3].isWitness) = (true, true, isWitness)
+        course.run(2000)
+        course[3].isStopping = !isWitness
+        course.run(10_000)
+        #expect(course.changes == 0)
+    }
+
     @Test func `short fences and gossip alone move no vote`() {
         var course = Course(6)
         course[3].isDown = true

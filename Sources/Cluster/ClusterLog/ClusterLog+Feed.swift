@@ -141,7 +141,7 @@ extension ClusterLog {
             send(.snapshot(next), to: node, &effects)
         } else {
             let until = now.advanced(byMilliseconds: configuration.pullMilliseconds * 4)
-            waiters.append(Waiter(node: node, after: index, until: until))
+            waiters.append(FeedWaiter(node: node, after: index, until: until))
         }
     }
 
@@ -181,4 +181,11 @@ extension ClusterLog {
         }
         waiters.removeAll { $0.after < raft.commitIndex }
     }
+}
+
+/// A node without a vote that waits for entries after an index.
+struct FeedWaiter: Sendable {
+    var node: NodeID
+    var after: UInt64
+    var until: Instant
 }

@@ -90,13 +90,6 @@ package struct ClusterLog: ~Copyable, Sendable {
         mutating func change(to voter: NodeID, now: Instant) { (source, nextPull, leaderless) = (voter, now, nil) }
     }
 
-    /// A node without a vote that waits for entries after an index.
-    struct Waiter: Sendable {
-        var node: NodeID
-        var after: UInt64
-        var until: Instant
-    }
-
     private let inPlace = InPlace()
     let configuration: ClusterLogConfiguration
     var random: Xoshiro256
@@ -134,7 +127,7 @@ package struct ClusterLog: ~Copyable, Sendable {
     private var contacts = VoterContacts()
     private var leaderByHearsay: NodeID?
     var feed: Feed
-    var waiters: [Waiter] = []
+    var waiters: [FeedWaiter] = []
     var pullFilter = PullFilter()
     var relay = SnapshotRelay()
 
@@ -317,13 +310,20 @@ package struct ClusterLog: ~Copyable, Sendable {
 
     /// Whether this voter must stay until it is replaced, because the others have no quorum without it. False if the
     /// voters are not going to change.
-    package var hasVoteToPassOn: Bool {
-        func stays(_ voter: NodeID) -> Bool {
-            guard voter != id, isInContact(with: voter) else { return false }
-            // A voter that has just left or stopped is still among the contacts.
-            return member(voter)?.isStaying == true || !configuration.clusterRules.discountsDepartedVoters
-        }
-        return isVoter && !hasItsVoters && !raft.newestVoters.isQuorum(stays)
+    package var hasVoteToPassOn: Bool { isNeededForQuorum && !hasItsVoters }
+
+    /// The same for a stop, after which the one member that stays is going to be the only voter.
+    package var awaitsLastVoter: Bool {
+        isNeededForQuorum && voterWatch.staysOnlyOne(voterView(appliedVoters), without: id)
+    }
+
+    private var isNeededForQuorum: Bool {
+        isVoter
+            && !raft.newestVoters.isQuorum { voter in
+                guard voter != id, isInContact(with: voter) else { return false }
+                // A voter that has just left or stopped is still among the contacts.
+                return member(voter)?.isStaying == true || !configuration.clusterRules.discountsDepartedVoters
+            }
     }
 
     /// The other live members that are to be asked in one of `ClusterPace.surveyRounds` rounds.

@@ -18,6 +18,7 @@ package struct LogMember: Hashable, Sendable {
     package var isDraining = false
     /// Whether it is quarantined or cannot write the log.
     package var isImpaired = false
+    package var isWitness = false
 
     package init(nodeGeneration: NodeGeneration, zone: String = "", isSettled: Bool = true, isDown: Bool = false) {
         self.nodeGeneration = nodeGeneration

@@ -64,8 +64,13 @@ struct VoterWatch: Sendable {
     static let learnerLagMilliseconds: UInt64 = 1000
     /// The same for a voter, unless the voters become fewer.
     static let voterLagMilliseconds: UInt64 = 10_000
+    /// For how long stops that leave one member wait before it becomes the only voter. If it stops too, the voters stay, so
+    /// that any quorum can start the cluster again.
+    static let lastVoterMilliseconds: UInt64 = 3000
 
     private let rules: RaftRules
+    /// Since when a voter has been stopping while only one member stays.
+    private var oneStaysSince: Instant?
     private var histories: [History] = []
     /// Empty unless this node leads.
     private var lags: [Lag] = []
@@ -82,8 +87,13 @@ struct VoterWatch: Sendable {
     mutating func observe(_ view: View, hasQuorum: Bool) {
         guard hasQuorum, !view.members.isEmpty else {
             for index in histories.indices { histories[index].absentSince = nil }
+            oneStaysSince = nil
             return
         }
+        let isVoterStopping = view.voters.current.contains {
+            view.member($0).map { $0.isStopping && !$0.isDown } ?? false
+        }
+        oneStaysSince = isVoterStopping && staysOnlyOne(view) ? oneStaysSince ?? view.now : nil
         for node in view.voters.all where isTroubled(node, view) && history(node) == nil {
             histories.append(History(node: node, troubledAt: view.now))
         }
@@ -171,6 +181,15 @@ struct VoterWatch: Sendable {
         return choose(among: candidates, view) == view.voters.current
     }
 
+    /// Whether exactly one member is left that can both vote and serve, so that it would get the only vote.
+    func staysOnlyOne(_ view: View, without leaving: NodeID? = nil) -> Bool {
+        guard rules.stopsLeaveOneVoter, view.voters.current.count >= 3 else { return false }
+        let able = view.members.filter {
+            $0.nodeGeneration.node != leaving && [.ready, .joining, .relapsing].contains(standing(of: $0, view))
+        }
+        return able.count == 1 && !able[0].isWitness
+    }
+
     /// Whether every voter can vote.
     func areAllWell(_ view: View) -> Bool { !view.voters.all.contains { isTroubled($0, view) } }
 
@@ -204,9 +223,16 @@ struct VoterWatch: Sendable {
         case .ready, .joining:
             guard isRegistered else { return isLongAbsent(node, view) ? .failed : .doubtful }
             return isOnProbation(node, view) ? .relapsing : standing
+        case .unfit where member.isStopping && isLastVoterDue(view): return .draining
         case .unfit where !member.isStopping && !rules.movesVotesOfImpairedMembers: return .ready
         default: return standing
         }
+    }
+
+    private func isLastVoterDue(_ view: View) -> Bool {
+        oneStaysSince.map {
+            view.now.milliseconds(since: $0) >= Self.lastVoterMilliseconds || !rules.lastVoterMayStopToo
+        } ?? false
     }
 
     private func history(_ node: NodeID) -> History? { histories.first { $0.node == node } }

@@ -29,6 +29,10 @@ package struct RaftRules: RuleSet {
     package var growsByReadyMembers = true
     /// A failure never reduces three voters to one.
     package var keepsThreeVoters = true
+    /// Orderly stops that would end the quorum leave the remaining member as the only voter.
+    package var stopsLeaveOneVoter = true
+    /// They first wait for that member's own stop.
+    package var lastVoterMayStopToo = true
     /// A member that is still joining can replace a voter.
     package var joinersTakeVacantVotes = true
     /// A member that does not catch up with the log blocks no change of the voters.

@@ -88,7 +88,8 @@ extension ControlPlane {
         )
         if lifecycle.isHandingOff, lifecycle.isDeparting {
             primaryCount = log.table.primaryCount(by: peers.own.nodeGeneration)
-            progress.isHandoffDone = (primaryCount == 0 && !log.hasVoteToPassOn) || !peers.isAnyoneLeft
+            let keepsVote = log.hasVoteToPassOn || (!lifecycle.isRestarting && log.awaitsLastVoter)
+            progress.isHandoffDone = (primaryCount == 0 && !keepsVote) || !peers.isAnyoneLeft
             progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
             if lifecycle.keepsLastCopies, !progress.isHandoffDone, !log.hasVoteToPassOn {
                 let awaitsStopping = lifecycle.awaitsStoppingReplicas(now: call.now.instant)

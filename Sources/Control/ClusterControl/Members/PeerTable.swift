@@ -154,6 +154,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
         )
         member.isSuspect = record.liveness == .suspect
         member.isDraining = record.lifecycle == .draining
+        member.isWitness = record.isWitness
         guard let index = numbers[member.nodeGeneration].map({ Int($0.value) }) else { return member }
         let isOwn = index == Self.ownIndex
         member.isStopping = isOwn ? isDeparting : peers[index].isStopping

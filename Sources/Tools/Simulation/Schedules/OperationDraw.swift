@@ -29,6 +29,7 @@ struct OperationDraw {
         if isDrawn(oneIn: 30) {
             return deleteInOutage(of: members.shuffled(using: &random).dropLast(members.count / 2))
         }
+        if isDrawn(oneIn: 25) { return stopMost(of: members.shuffled(using: &random)) }
         if isDrawn(oneIn: 30), let steps = machines.addStrangers() { return steps }
         if isDrawn(oneIn: 25), let steps = machines.replaceInTurn() {
             // A zone may be left without a node.
@@ -80,6 +81,16 @@ struct OperationDraw {
         return MachineFaults.calm + [.run(400), .storeBatch(50), .run(1000)] + outage + MachineFaults.calm + [
             .checkBatch
         ]
+    }
+
+    /// The stops overlap. They must cost no item unless another fault meets them.
+    private mutating func stopMost(of members: [Int]) -> [Step] {
+        let victims = members.prefix(
+            Int.random(in: min(members.count / 2 + 1, members.count - 1)..<members.count, using: &random)
+        )
+        let gaps: ClosedRange<UInt64> = isDrawn(oneIn: 2) ? 0...20 : 0...1500
+        return MachineFaults.calm + victims.flatMap { [.stop($0), run(gaps)] } + victims.map { .awaitEnd($0, 30_000) }
+            + [run(500...5000), .startAll, MachineFaults.settle]
     }
 
     private mutating func loseQuorum(_ victims: ArraySlice<Int>) -> [Step] {

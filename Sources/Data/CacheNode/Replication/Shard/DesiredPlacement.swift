@@ -11,6 +11,8 @@ struct DesiredPlacement {
     /// A quarantined node also hands off its slices, but keeps their items as the base of a later resync.
     var isQuarantined = false
     private let substitutesOwners: Bool
+    /// The members of the ring, while this node is stopping.
+    private var members: [PeerNumber] = []
 
     init(_ configuration: ReplicationConfiguration) {
         substitutesOwners = configuration.clusterRules.substitutesOwners
@@ -19,10 +21,22 @@ struct DesiredPlacement {
     /// Takes a new ring.
     ///
     /// - Parameter owners: `ownerCount` nodes for each slice of the cluster, the preferred primary first.
-    mutating func follow(own: PeerNumber, ownerCount: Int, owners: [PeerNumber]) { desired = (own, ownerCount, owners) }
+    mutating func follow(own: PeerNumber, ownerCount: Int, owners: [PeerNumber]) {
+        desired = (own, ownerCount, owners)
+        if isStopping { listMembers() }
+    }
 
     /// Hands off every slice from now on.
-    mutating func stop() { isStopping = true }
+    mutating func stop() {
+        isStopping = true
+        listMembers()
+    }
+
+    private mutating func listMembers() {
+        let owners = desired?.owners ?? []
+        var isListed = [Bool](repeating: false, count: Int(owners.max()?.value ?? 0) + 1)
+        members = owners.filter { !exchange(&isListed[Int($0.value)], with: true) }
+    }
 
     var isHandingOff: Bool { isStopping || isQuarantined }
 
@@ -110,7 +124,9 @@ struct DesiredPlacement {
             guard let slot = peers.slot(of: desired.owners[place % desired.owners.count]) else { continue }
             if peers[slot: slot].canResync { return slot }
         }
-        return nil
+        // Those that stay may own next to nothing.
+        let staying = members.compactMap(peers.slot(of:)).filter { peers[slot: $0].canResync }
+        return staying.isEmpty ? nil : staying[slice % staying.count]
     }
 
     /// With a tenth of the ring alive, a search of this length fails for fewer than one slice in 100 billion.
