@@ -137,7 +137,7 @@ import Testing
 
     @Test(.slow, arguments: [("crash n1", false), ("partition n1 | n2", true)])
     func `a pair that may split has the excuses of a split only in a partition`(fault: String, isSplit: Bool) throws {
-        let start = "nodes=2 partition=auto orderedIDs=true keys=12 pauses=200; moveClients; run 300"
+        let start = "nodes=2 partition=available orderedIDs=true keys=12 pauses=200; moveClients; run 300"
         let outcome = try Schedule("\(start); \(fault); run 7000").scenario.run(seed: 1)
         #expect(outcome.failures == [])
         #expect((outcome.excuses[.staleInSplit] > 0) == isSplit)

@@ -425,7 +425,8 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 behavior during a network partition: safe (only the side with a quorum serves), available (both sides \
-                serve, and reads may be stale) or auto (available until the cluster has had three members, then safe)
+                serve, and reads may be stale) or auto (safe; below cluster version 6, available until the cluster \
+                has had three members)
                 """
         ),
         Setting(
@@ -670,7 +671,7 @@ package enum SettingsTable {
             roles: [.node, .gateway],
             help: """
                 maximum number of misses of cache-aside keys that this process remembers until their refills, 1024 to \
-                16777216, at 54 bytes each; when more are open, some refills are not stored
+                16777216, at up to 150 bytes each; when more are open, some refills are not stored
                 """
         ),
     ]

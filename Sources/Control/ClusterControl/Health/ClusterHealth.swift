@@ -315,7 +315,7 @@ package struct ClusterCondition: Hashable, Sendable {
         return risk(
             left + loss + " would lose quorum and stop the cluster",
             living.count < 3
-                ? "add a node or a witness (--witness)"
+                ? "add a node or a witness (--witness), or accept a split brain with cluster.partition = \"available\""
                 : diskRemedy ?? "stop no node until the cluster has added voters, which it does by itself"
         )
     }

@@ -85,7 +85,8 @@ extension ControlPlane {
         switch partition {
         case .safe: true
         case .available: false
-        case .auto: membership.sawThree
+        // Release 0.6 forks until the cluster has had three members, and all members must follow one rule.
+        case .auto: clusterVersion >= .sixth || membership.sawThree
         }
     }
 

@@ -118,6 +118,7 @@ extension ControlPlane {
     mutating func setVersion(_ version: ClusterVersion, _ call: inout ControlCall) {
         profiles.setVersion(version, now: call.now.instant)
         call.effects.append(.storeVersion(version))
+        localLog.log.mayBranch = !isSafe
         publisher.invalidate(dueAt: call.now.instant)
     }
 

@@ -78,7 +78,7 @@ extension World {
         switch policy {
         case .safe: true
         case .available: false
-        case .auto: options.nodes >= 3 || monitor.hasHadThree
+        case .auto: options.program >= .sixth || options.nodes >= 3 || monitor.hasHadThree
         }
     }
 

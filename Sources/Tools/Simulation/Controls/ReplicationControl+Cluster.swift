@@ -13,6 +13,12 @@ extension ReplicationControl {
             in: "nodes=3 seeds=1; partition n1 | n2 n3; wipe n1; run 1500; start n1; run 400; heal; run 1000"
         ),
         ReplicationControl(
+            "bootstrapNeedsAllSeeds",
+            NodeRules(cluster: .without(\.bootstrapNeedsAllSeeds)),
+            breaks: .oneCluster,
+            like: "two of three seeds are wiped while cut off"
+        ),
+        ReplicationControl(
             "membersNeverBootstrap",
             NodeRules(cluster: .without(\.membersNeverBootstrap)),
             breaks: .oneCluster,
@@ -39,6 +45,24 @@ extension ReplicationControl {
             NodeRules(cluster: .without(\.mergesNeedSeeds)),
             breaks: .separateClusters,
             like: "two clusters swap addresses"
+        ),
+        ReplicationControl(
+            "mergesNeedBothSides",
+            NodeRules(cluster: .without(\.mergesNeedBothSides)),
+            breaks: .separateClusters,
+            like: "an outdated seed leads to another cluster"
+        ),
+        ReplicationControl(
+            "stopsLeaveOneVoter",
+            NodeRules(raft: .without(\.stopsLeaveOneVoter)),
+            breaks: .service,
+            like: "three shrink to one"
+        ),
+        ReplicationControl(
+            "lastVoterMayStopToo",
+            NodeRules(raft: .without(\.lastVoterMayStopToo)),
+            breaks: .service,
+            like: "all stop within seconds, and any two start"
         ),
         ReplicationControl(
             "gatewaysSwitchBySeeds",
@@ -95,7 +119,7 @@ extension ReplicationControl {
             "writingSideWins",
             NodeRules(cluster: .without(\.writingSideWins)),
             breaks: .writingSideContinues,
-            in: "nodes=2 partition=auto; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000;"
+            in: "nodes=2 partition=available; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000;"
                 + " expectContinued n2"
         ),
         // The old program restarts last, so that a new one leads.
@@ -103,8 +127,8 @@ extension ReplicationControl {
             "finalizeAwaitsMembers",
             NodeRules(cluster: .without(\.finalizeAwaitsMembers)),
             breaks: .supportedVersion,
-            in: "nodes=3 program=4 finalizeDelay=1000; crash n1; install n1 5; start n1; settle 60000; crash n2;"
-                + " install n2 5; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 4 0"
+            in: "nodes=3 program=5 finalizeDelay=1000; crash n1; install n1 6; start n1; settle 60000; crash n2;"
+                + " install n2 6; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 5 0"
         ),
         ReplicationControl(
             "steadyClock",

@@ -24,7 +24,7 @@ extension ReplicationControl {
             "forgetsForeignFlushes",
             NodeRules(.without(\.forgetsForeignFlushes)),
             breaks: .survival,
-            in: "nodes=2 partition=auto keys=400 sweep=20 pauses=60; saveOnStop; flushPrefix r; stop n2; stop n1; "
+            in: "nodes=2 partition=available keys=400 sweep=20 pauses=60; saveOnStop; flushPrefix r; stop n2; stop n1; "
                 + "awaitEnd n1 30000; awaitEnd n2 30000; setClock n1 -8000; setClock n2 -8000; loseSavedStore n2; "
                 + "startAll; settle 90000; run 2500; crash n2; run 5000"
         ),

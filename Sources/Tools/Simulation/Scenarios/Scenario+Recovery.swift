@@ -27,6 +27,10 @@ extension Scenario {
         indices.map(Step.crash) + [.run(100)] + indices.map(Step.start)
     }
 
+    private static func stopped(_ indices: [Int]) -> [Step] {
+        indices.map(Step.stop) + indices.map { .awaitEnd($0, 8000) }
+    }
+
     /// Restarts these nodes one after the other with that program.
     private static func rolled(_ indices: [Int], to program: ClusterVersion) -> [Step] {
         indices.flatMap { index -> [Step] in
@@ -100,6 +104,18 @@ extension Scenario {
             nodes: 4,
             steps: [.crash(3), .run(1000), .replaceMachine(3), .start(3), served, .keepLeases(4000)]
         ),
+        Scenario(
+            "a split pair has one side that serves",
+            nodes: 2,
+            with: { $0.partition = .auto },
+            steps: [.moveClients([]), .run(200), .partition([0], [1]), .run(6000), .expectNoLease(1), .heal, served]
+        ),
+        Scenario(
+            "two of three seeds are wiped while cut off",
+            nodes: 5,
+            steps: [.wipe(0), .run(3000), .wipe(1), .run(3000), .partition([0, 1], [2, 3, 4]), .start(0), .start(1)],
+            [.run(4000), .expectNoLease(0), .expectNoLease(1), .heal, served]
+        ),
         splitPair(writingAt: 0),
         splitPair(writingAt: 1),
     ]
@@ -108,7 +124,7 @@ extension Scenario {
         Scenario(
             "a split pair in which only n\(index + 1) takes writes",
             nodes: 2,
-            with: { $0.partition = .auto },
+            with: { $0.partition = .available },
             steps: [.moveClients([index]), .run(200), .partition([0], [1]), .run(6000), .heal, .settle(20_000)],
             [.expectContinued(index), .moveClients([])]
         )
@@ -120,6 +136,21 @@ extension Scenario {
             nodes: 7,
             steps: (0..<4).map(Step.stop),
             (0..<4).map { Step.awaitEnd($0, 5000) } + [served]
+        ),
+        Scenario("two of three stop at once", nodes: 3, steps: stopped([1, 2]) + [served, .run(4000), .startAll]),
+        Scenario("three shrink to one", nodes: 3, steps: stopped([0]) + stopped([1]) + [served, .keepLeases(1000)]),
+        Scenario("four of five stop at once", nodes: 5, steps: stopped([0, 1, 2, 4]) + [served, .keepLeases(1000)]),
+        Scenario(
+            "the others wait for the remaining voter",
+            nodes: 3,
+            steps: stopped([1, 2]) + stopped([0]),
+            [.start(1), .start(2), .run(6000), .expectNoLease(1), .expectNoLease(2), .start(0), served]
+        ),
+        Scenario(
+            "all stop within seconds, and any two start",
+            nodes: 3,
+            steps: stopped([2]) + [.stop(1), .run(2000)] + stopped([0]),
+            [.awaitEnd(1, 20_000), .start(1), .start(2), .awaitService(10_000)]
         ),
         Scenario("two of five are killed", nodes: 5, steps: [.crash(1), .crash(3), served]),
         Scenario(
@@ -254,7 +285,7 @@ extension Scenario {
             nodes: 3,
             with: { $0.program = .first },
             steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
-            [.awaitVersion(.first, 0)] + rolled([0, 1, 2], to: .fourth),
+            [.awaitVersion(.first, 0)] + rolled([0, 1, 2], to: .fifth),
             rolled([0, 1, 2], to: .newest),
             [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .run(1000), .endStrict]
         ),
@@ -262,12 +293,12 @@ extension Scenario {
             "a held upgrade finalizes when it is resumed",
             nodes: 3,
             with: {
-                $0.program = .fourth
+                $0.program = .fifth
                 $0.finalizeDelayMilliseconds = 1000
             },
             steps: [.beginStrict] + rolled([0], to: .newest),
             [.holdUpgrade(at: 0)] + rolled([1, 2], to: .newest),
-            [.run(3000), .awaitVersion(.fourth, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
+            [.run(3000), .awaitVersion(.fifth, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
         ),
         Scenario(
             "settings change while an upgrade from version 2 is pending",
@@ -275,13 +306,13 @@ extension Scenario {
             with: { $0.program = .second },
             steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
             [.setReplicas(2, [0, 1, 2]), .awaitReplicas(2, 5000), .run(200), settled, .awaitVersion(.second, 0)],
-            rolled([0], to: .fourth) + rolled([0], to: .newest),
+            rolled([0], to: .fifth) + rolled([0], to: .newest),
             [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .awaitReplicas(2, 0), .endStrict]
         ),
         Scenario(
             "the old program is refused after finalization",
             nodes: 3,
-            steps: [.crash(2), .install(2, .fourth), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
+            steps: [.crash(2), .install(2, .fifth), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
             [.expectNoLease(2), .crash(2), .install(2, .newest), .start(2), served]
         ),
         Scenario(

@@ -49,7 +49,7 @@ extension Scenario {
         Scenario(
             "a pair's saved stores start apart",
             nodes: 2,
-            partition: .auto,
+            partition: .available,
             stopped([0, 1]) + [.start(0), .run(4000), .start(1), settled]
         ),
         Scenario(

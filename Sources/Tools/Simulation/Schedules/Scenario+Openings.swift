@@ -50,7 +50,7 @@ extension Scenario {
             setGatewaySeeds n1 n2 n3; restartGateways; removeClones
             """,
             """
-            nodes=2 partition=auto pauses=60; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000; \
+            nodes=2 partition=available pauses=60; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000; \
             expectContinued n2; moveClients
             """,
             """

@@ -52,9 +52,6 @@ struct Shape {
         return steps + [.settle(90_000)]
     }
 
-    /// Whether a side without a majority serves nothing, however few nodes there are.
-    var isSafe: Bool { partition == .safe }
-
     /// Whether every slice has its nodes in different zones.
     var survivesZoneLoss: Bool { zones == 3 && !hasWitness }
 
