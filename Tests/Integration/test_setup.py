@@ -234,6 +234,9 @@ class InitTest(Directories):
                 self.assertIn(words, self.henge("init", *arguments, code=2))
         for name, damaged in (
             ("node.toml", "memroy = 1"),
+            ("node.toml", ""),
+            ("node.toml", re.sub(r"users-file.*", "", (self.source / "node.toml").read_text())),
+            ("node.toml", re.sub(r"\nkey-file.*", "", (self.source / "node.toml").read_text())),
             ("users", "x"),
             ("cluster.key", None),
             ("cluster.json", "{"),
@@ -381,6 +384,8 @@ class InstallTest(Directories):
             good + b"more",
             packed({"README": b"another archive"}),
             packed(without_users),
+            packed({**files, "node.toml": b""}),
+            packed({**shop, "gateway.toml": re.sub(rb"gateway-key-file.*", b"", shop["gateway.toml"])}),
             *(packed({**files, name: b"x"}) for name in ("../outside", f"{self.top}/outside", "a/b", "\x1b[2J")),
             *(packed({**files, name: b"junk"}) for name in sorted(NODE_FILES)),
             *(

@@ -10,7 +10,7 @@ PATTERNS = {
     "firstrun": "first_run",
     "packaging": "chart* containers package release",
     # These need the programs of earlier releases.
-    "upgrades": "*upgrade cluster_settings compression memory_option memory_report setting_scopes watch",
+    "upgrades": "*upgrade access cluster_settings compression memory_option memory_report setting_scopes watch",
     "clients": "bridge* cache_aside* gateway* memcached_options near_cache noreply short_timeouts streams tenant* tls",
     "storage": "disk* flush_prefix hot_restart reservations saved_store stalled_restarts",
     "operations": "changed_files interim_process keys monitoring page readme runbooks setup* states terminal units",

@@ -134,7 +134,7 @@ private func expectOthers(_ settings: NodeSettings) {
         let settings = try resolve().settings
         #expect(settings.name == "host1")
         #expect(settings.dataDirectory == "/var/lib/henge/host1")
-        #expect(settings.clientListen == [HostAndPort(host: "0.0.0.0", port: 11211)])
+        #expect(settings.clientListen == [HostAndPort(host: "127.0.0.1", port: 11211)])
         #expect(settings.clusterListen == HostAndPort(host: "0.0.0.0", port: 11212))
         #expect(settings.adminListen == HostAndPort(host: "127.0.0.1", port: 11213))
         #expect(settings.advertise == nil && settings.seeds.isEmpty && settings.clusterName == "henge")

@@ -23,6 +23,7 @@ metadata:
 data:
   henge.toml: |
     # henge: apply on change
+    client.listen = "0.0.0.0:11211"
     cluster.key-file = "/etc/henge/key/cluster.key"
     cluster.replicas = 1
     cluster.seeds = ["henge-0.henge-nodes","henge-1.henge-nodes","henge-2.henge-nodes"]

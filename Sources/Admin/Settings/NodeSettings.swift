@@ -17,8 +17,8 @@ package struct NodeSettings: Hashable, Sendable {
     package var dataDirectory: String
 
     /// Where memcache clients connect by unencrypted TCP. At most `listenersMax` addresses; empty if clients use only
-    /// TLS or a unix socket.
-    package var clientListen = [HostAndPort(host: "0.0.0.0", port: 11211)]
+    /// TLS or a unix socket. See `DefaultListener` for its default.
+    package var clientListen = DefaultListener.loopback.places
 
     /// Where memcache clients connect by TLS. At most `listenersMax` places; needs certificate and key.
     package var tlsListen: [HostAndPort] = []
@@ -214,7 +214,7 @@ package struct NodeSettings: Hashable, Sendable {
         workers = min(max(host.processors, 1), Self.workersMax)
         guard isGateway else { return }
         nearMemoryBytes = min(nearMemoryBytes, memoryBytesUnthrottled / 4)
-        (workers, clientListen) = (1, [HostAndPort(host: "127.0.0.1", port: 11211)])
+        workers = 1
         // A gateway has no directory of its own, so it has no socket either.
         if host.runtimeDirectory == nil { adminSocket = "" }
     }

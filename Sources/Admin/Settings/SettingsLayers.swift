@@ -139,11 +139,6 @@ package struct SettingsLayers: Sendable {
             let options = try MemcachedOptions(arguments: memcachedArguments, listen: listen?.text, host: host)
             try resolved.apply(flags.filter { !options.hasListenFlag || $0 != listen }, options)
         }
-        if resolved.origins["client.unix-socket"] == .flag("--unix-socket"), resolved.origins["client.listen"] == nil {
-            resolved.notes.append(
-                "unlike in memcached, --unix-socket leaves the TCP port open; --listen none closes it"
-            )
-        }
         resolved.deriveDefaults()
         let unused = UnusedSettings(by: resolved.settings.role, origins: resolved.origins)
         faults += unused.faults
@@ -212,6 +207,8 @@ package struct ResolvedSettings: Sendable {
     package var isBesideMemoryFile: Bool { origins["data-dir"] == .derived(from: "-e") }
     /// What `asSecondInstance` would use. Nil if that does not apply, or is in use already.
     package private(set) var spareDefaults: InstanceDefaults?
+    /// Nil if a layer sets `client.listen`.
+    package private(set) var defaultListener: DefaultListener?
     /// What they were made from.
     private let layers: SettingsLayers
 
@@ -350,12 +347,17 @@ package struct ResolvedSettings: Sendable {
         try applyPaths(of: options)
         user = options.user ?? user
         guard let port = options.port else { return }
+        if origins["client.listen"] == nil { settings.clientListen = DefaultListener.everywhere.places }
         for index in settings.clientListen.indices { settings.clientListen[index].port = port }
         origins["client.listen"] = .flag("-p")
     }
 
     /// Sets the defaults that depend on other settings.
     fileprivate mutating func deriveDefaults() {
+        if origins["client.listen"] == nil {
+            let listener = DefaultListener(settings, layers)
+            (defaultListener, settings.clientListen) = (listener, listener.places)
+        }
         let defaults = DerivedDefaults(settings, origins: origins, memoryFile: memoryFile, layers: layers)
         (settings, origins, spareDefaults) = (defaults.settings, defaults.origins, defaults.spare)
         notes += defaults.notes

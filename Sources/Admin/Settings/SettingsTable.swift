@@ -98,7 +98,14 @@ package enum SettingsTable {
             roles: [.node, .gateway],
             help: """
                 addresses for unencrypted memcached clients, as HOST or HOST:PORT, or 'none'; clients at TENANT=PORT \
-                (on loopback), TENANT=HOST:PORT or TENANT=/SOCKET use that tenant without a login
+                (on loopback), TENANT=HOST:PORT or TENANT=/SOCKET use that tenant without a login; if unset, it is \
+                'none' beside a unix socket or TLS listener, and 0.0.0.0 if all clients must log in, with memcached's \
+                options and in the container image
+                """,
+            gatewayHelp: """
+                addresses for unencrypted memcached clients, as HOST or HOST:PORT, or 'none'; clients at TENANT=PORT \
+                (on loopback), TENANT=HOST:PORT or TENANT=/SOCKET use that tenant without a login; if unset, it is \
+                'none' beside a unix socket or TLS listener
                 """
         ),
         Setting(

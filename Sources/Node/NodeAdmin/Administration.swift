@@ -138,6 +138,7 @@ package final class Administration: NodeAdministration {
         if condition?.seeking != nil, let text = refusals() { warnings.append(text) }
         status.lastOutage = snapshot?.lastOutage.flatMap { OutageReport($0, now: node.shared.now) }
         if let outage = status.lastOutage, outage.needsFlush(node.shared) { warnings.append(outage.summary) }
+        if let advice = running.listenerAdvice { warnings.append(advice) }
         if !warnings.isEmpty { status.warnings = warnings }
         return status
     }

@@ -208,6 +208,7 @@ package struct Preflight: Sendable {
                 "it cannot share a cluster with a release before 0.5; upgrade all members to 0.5 first"
             )
         }
+        try request.requireClientsStay(under: plan)
         if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
         try probe(plan, beside: request.sockets)
         let warnings = request.losses(under: plan)

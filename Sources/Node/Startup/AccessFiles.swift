@@ -14,6 +14,8 @@ package struct AccessFiles: Sendable {
         package var users: String?
         /// Set for a bridge, whose clients all share their keys.
         package var allowsOneTenantOnly = false
+        /// Set if other hosts are served only because every client must log in.
+        var forbidsDefaultUser = false
         package var tokens: String?
         var gateways: String?
         var gatewayKey: String?
@@ -84,7 +86,16 @@ package struct AccessFiles: Sendable {
         for part in Part.allCases where part != .clientAuthority { self = try reading(part) }
     }
 
-    init(_ settings: NodeSettings) throws(CommandError) { try self.init(Sources(settings)) }
+    init(_ settings: NodeSettings, listener: DefaultListener?) throws(CommandError) {
+        var sources = Sources(settings)
+        sources.forbidsDefaultUser = listener == .behindLogin
+        try self.init(sources)
+    }
+
+    /// Nil without a path.
+    static func users(at path: String?) throws(CommandError) -> Users? {
+        try read(path, "users file") { text throws(UsersError) in try Users(text) }
+    }
 
     /// The names of the settings whose files were read.
     var names: [String] {
@@ -137,7 +148,16 @@ package struct AccessFiles: Sendable {
         var next = self
         switch part {
         case .users:
-            next.users = try Self.read(sources.users, "users file") { text throws(UsersError) in try Users(text) }
+            next.users = try Self.users(at: sources.users)
+            if sources.forbidsDefaultUser, next.users?.fallback != nil {
+                throw CommandError(
+                    .usage,
+                    """
+                    the user '\(Users.defaultName)' in \(sources.users ?? "") would admit other hosts without a login: \
+                    remove it, or set client.listen to "127.0.0.1" or "0.0.0.0" and restart the node
+                    """
+                )
+            }
             if sources.allowsOneTenantOnly, Set(next.users?.credentials.map(\.user.tenant) ?? []).count > 1 {
                 throw CommandError(
                     .usage,

@@ -44,6 +44,9 @@ package final class RunningSettings: Sendable {
     /// Only the queue of `poller` changes it.
     private let state: Mutex<State>
     private let clientPlaces: [ClientPlace]
+    private let defaultListener: DefaultListener?
+    /// See `DefaultListener.advice`.
+    package let listenerAdvice: String?
     private let gate: AdminGate
     private let writer: LogWriter
     private let notifier: ServiceNotifier
@@ -69,6 +72,7 @@ package final class RunningSettings: Sendable {
             )
         )
         clientPlaces = plan.configuration.clientPlaces
+        (defaultListener, listenerAdvice) = (plan.defaultListener, plan.listenerAdvice)
         poller = FilePoller(logger: logger)
         self.gate = gate
         self.writer = writer
@@ -93,7 +97,8 @@ package final class RunningSettings: Sendable {
             verifiesClients: present.settings.tlsClientAuthority != nil,
             tenants: present.settings.tenantListeners.map(\.tenant)
         )
-        let warnings = fileWarnings + present.keyFile.warnings(keyRing: keyRing) + open
+        var warnings = fileWarnings + present.keyFile.warnings(keyRing: keyRing) + open
+        if let listenerAdvice { warnings.append(listenerAdvice) }
         if !warnings.isEmpty { report.warnings = warnings }
         return report
     }
@@ -171,7 +176,7 @@ package final class RunningSettings: Sendable {
         let first = next.resolved.takeFirstUsersFile(from: newer)
         if !first.isEmpty { next.settings.usersFile = newer.settings.usersFile }
         let (taken, waiting) = next.takeLive(from: newer)
-        next.access = try AccessFiles(next.settings)
+        next.access = try AccessFiles(next.settings, listener: defaultListener)
         // Nothing can fail from here on.
         next.settingsFiles.compare(next.resolved, with: newer)
         next.keyFile = KeyFileWatch(next.settings.clusterKeyFile)

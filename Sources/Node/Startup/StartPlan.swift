@@ -1,3 +1,4 @@
+import Accounts
 import AdminServer
 import CacheStore
 import ClusterCore
@@ -16,6 +17,8 @@ package import Settings
 /// Making one changes nothing. A start then binds the places, and only after that writes to the data directory.
 package struct StartPlan {
     package let settings: NodeSettings
+    /// Nil if `client.listen` is set.
+    package let defaultListener: DefaultListener?
     package let access: AccessFiles
     package let configuration: RuntimeConfiguration
     /// Where the process listens.
@@ -33,18 +36,25 @@ package struct StartPlan {
         mayBeAnotherUser: Bool = false,
         logger: Logger? = nil
     ) throws(CommandError) {
-        let given = resolved.settings
+        var given = resolved.settings
+        if resolved.defaultListener == .behindLogin, !given.isWitness,
+            try AccessFiles.users(at: given.usersFile)?.fallback != nil
+        {
+            (defaultListener, given.clientListen) = (.loopback, DefaultListener.loopback.places)
+        } else {
+            defaultListener = resolved.defaultListener
+        }
         if let directory {
             try Self.requireNoDiskFlag(ofWitness: resolved)
             let logger = logger ?? Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() }
             let keyRing = try ClusterSecurity.keyRing(in: directory, given, logger)
             settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
-            access = try AccessFiles(settings)
+            access = try AccessFiles(settings, listener: defaultListener)
             let live = RunningSettings.live(settings, resolved, access)
             configuration = try RuntimeConfiguration.make(settings, directory.identity, keyRing, live)
         } else {
             settings = given
-            access = try AccessFiles(given)
+            access = try AccessFiles(given, listener: defaultListener)
             configuration = try RuntimeConfiguration.make(gateway: given, RunningSettings.live(given, resolved, access))
         }
         diskFile = DiskFile(settings.disk, byteCount: configuration.disk?.fileBytes)
@@ -64,6 +74,9 @@ package struct StartPlan {
         else { return }
         throw CommandError(.usage, "a witness stores no items, so it has no disk tier: remove \(flag)")
     }
+
+    /// See `DefaultListener.advice`.
+    package var listenerAdvice: String? { defaultListener?.advice(for: settings) }
 
     /// The places, except sockets in a data directory that the start has yet to create.
     package var placesToBind: [Listeners.ListenAddress] {

@@ -77,6 +77,7 @@ enum Server {
                 metadata: ["setting": "\(key) = \(value)", "origin": "\(origin)"]
             )
         }
+        if let advice = plan.listenerAdvice { logger.warning("\(advice)") }
         if settings.withheldBytes > 0 {
             logger.notice(
                 "the store uses less than -m, so that the process fits into its memory limit; --memory does not do that",

@@ -54,6 +54,7 @@ struct SetupBundle {
                 switch file {
                 case .nodeSettings, .gatewaySettings:
                     settings = try SettingsText(text).resolved(name: name, isGateway: file == .gatewaySettings)
+                    try Self.requireProtection(settings, name: name)
                 case .clusterKey, .gatewayKey: _ = try ClusterKeyText.read(name, text)
                 case .users: _ = try Users(text)
                 case .tokens: _ = try Tokens(text)
@@ -71,6 +72,23 @@ struct SetupBundle {
             files.append((file, text))
         }
         (self.manifest, self.files, self.settings) = (manifest, files, settings)
+    }
+
+    /// An empty or truncated file is valid TOML, but its process would not use the bundle's users or key.
+    private static func requireProtection(_ settings: NodeSettings, name: String) throws(CommandError) {
+        func require(_ isMet: Bool, _ key: String, _ file: File, under section: String) throws(CommandError) {
+            guard !isMet else { return }
+            throw CommandError(
+                .usage,
+                "\(name) does not set \(section).\(key): restore the file, or add \(key) = \"\(file.rawValue)\" under [\(section)]"
+            )
+        }
+        if settings.isGateway {
+            return try require(settings.gatewayKeyFile != nil, "gateway-key-file", .gatewayKey, under: "cluster")
+        }
+        let needsCertificates = settings.tlsClientAuthority != nil && settings.clientListen.isEmpty
+        try require(settings.usersFile != nil || needsCertificates, "users-file", .users, under: "client")
+        try require(settings.clusterKeyFile != nil, "key-file", .clusterKey, under: "cluster")
     }
 
     init(reading path: String) throws {

@@ -4,6 +4,7 @@
 {{- $seeds = append $seeds (printf "%s-%d.%s-nodes" $fullname . $fullname) }}
 {{- end }}
 {{- $settings := dict "cluster.seeds" $seeds "cluster.key-file" "/etc/henge/key/cluster.key" }}
+{{- $_ := set $settings "client.listen" "0.0.0.0:11211" }}
 {{- $_ := set $settings "cluster.replicas" .Values.replicas }}
 {{- $_ := set $settings "store.memory" "75%" }}
 {{- $_ := set $settings "workers" .Values.workers }}
