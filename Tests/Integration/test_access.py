@@ -184,3 +184,98 @@ class ClientPortTest(Host):
             self.assertEqual(client.get("card"), "1")
             self.assertTrue(accepts(REMOTE))
             node.end()
+
+
+class ClusterPortTest(Host):
+    """The nodes have no cluster key."""
+
+    STRANGER = ("127.0.0.1", 21_211)
+    REMEDY = 'key-file = "FILE"'
+
+    def peer(self, command: str, *arguments: str) -> Process:
+        """A node or gateway that needs no login, and has the first node as its seed."""
+        own = ("--cluster", "127.0.0.1:21212") if command == "serve" else ()
+        places = ("--seeds", "127.0.0.1:11212", "--listen", "127.0.0.1:21211", "--admin", "127.0.0.1:21213", *own)
+        return self.launch(command, "", "--name", "peer", *places, *arguments)
+
+    def assert_keeps_gateways_out(self, node: Process) -> None:
+        self.assert_done(node, "set", "card", "private")
+        gateway = self.peer("gateway")
+        nodes.poll("the refusal", time.monotonic() + 30, lambda: "refused a node or gateway" in node.log.read_text())
+        self.assertIsNone(self.talk(self.STRANGER).get("card"))
+        gateway.end()
+
+    def restrictions(self) -> list[tuple[object, ...]]:
+        authority, path = Authority(self.directory, "ca"), self.directory / "client.sock"
+        pem = authority.sign("server")
+        self.edit("add", "shop")
+        tls = ("--listen-tls", "127.0.0.1", "--tls-certificate", pem, "--tls-key", pem)
+        return [
+            ("--users-file", self.file),
+            ("--unix-socket", path),
+            ("-s", path),
+            ("--listen", f"127.0.0.1,shop={path}"),
+            (*tls, "--tls-client-ca", authority.certificate),
+        ]
+
+    def test_a_single_node_with_restricted_clients_admits_no_gateway(self) -> None:
+        for arguments in self.restrictions():
+            with self.subTest(arguments[0]):
+                node = self.node("", *arguments)
+                try:
+                    self.assert_keeps_gateways_out(node)
+                finally:
+                    node.end()
+
+    def test_it_admits_no_node_even_after_a_restart(self) -> None:
+        node = self.node(self.with_users())
+        other = self.peer("serve")
+        self.assert_done(node, "restart")
+        self.assertNotEqual(self.wait_for_members(other), 0)
+        self.assertEqual(len(self.assert_done(node, "status", "--names").split()), 1)
+
+    def wait_for_members(self, node: Process, timeout: str = "5s") -> int:
+        nodes.poll("the admin socket", time.monotonic() + 30, node.socket.exists)
+        return node.run("status", "--nodes", "2", "--timeout", timeout).returncode
+
+    def test_a_node_with_seeds_refuses_to_start(self) -> None:
+        for arguments in self.restrictions():
+            node = self.launch("serve", "", "--seeds", "127.0.0.1:21212", *arguments)
+            self.assertEqual(node.process.wait(30), 2, arguments)
+            self.assertIn(self.REMEDY, node.log.read_text())
+
+    def test_a_first_users_file_cuts_off_no_gateway_and_then_keeps_gateways_out(self) -> None:
+        node = self.node("zone = 'a'")
+        gateway = self.peer("gateway").wait_ready()
+        node.settings.write_text("zone = 'a'\n" + self.with_users())
+        for command in ("reload", "restart"):
+            self.assertIn(self.REMEDY, self.assert_done(node, command, code=4))
+        self.assertEqual(self.talk(self.STRANGER).set("key", "1"), "STORED")
+        gateway.end()
+        nodes.poll("the reload", time.monotonic() + 30, lambda: node.run("reload").returncode == 0)
+        self.assert_keeps_gateways_out(node)
+
+    def test_a_first_users_file_cuts_off_no_member(self) -> None:
+        node = self.node("zone = 'a'")
+        self.assertEqual(self.wait_for_members(self.peer("serve"), "60s"), 0)
+        settings = "zone = 'a'\n" + self.with_users()
+        node.settings.write_text(settings)
+        for command in ("reload", "restart"):
+            self.assertIn(self.REMEDY, self.assert_done(node, command, code=4))
+        node.settings.write_text(settings + '[cluster]\ninsecure = true\nlisten = "127.0.0.1:11212"')
+        self.assert_done(node, "restart")
+        self.assertEqual(self.wait_for_members(node, "60s"), 0)
+
+    @support.long
+    def test_an_upgrade_from_0_6_keeps_the_clients_of_a_gateway(self) -> None:
+        settings = self.with_users()
+        node = self.node(settings, program=released_program("0.6"))
+        self.peer("gateway").wait_ready()
+        client = self.talk(self.STRANGER)
+        self.assertEqual(client.set("card", "1"), "STORED")
+        node.install(support.henge)
+        lines = ("insecure = true", 'listen = "127.0.0.1:11212"')
+        self.assertIn(" and ".join(lines), self.assert_done(node, "restart", code=4))
+        node.settings.write_text("\n".join([settings, "[cluster]", *lines]))
+        self.assert_done(node, "restart")
+        self.assertEqual(client.get("card"), "1")

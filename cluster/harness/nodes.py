@@ -194,8 +194,15 @@ class Cluster:
             *(() if node.admin[0].startswith("127.") else ("--admin-insecure",)),
             *self._common,
             *node.arguments,
+            *(("--insecure",) if self._needs_insecure(node) else ()),
             *(("--seeds", node.seeds) if node.seeds else ()),
         ]
+
+    def _needs_insecure(self, node: Node) -> bool:
+        """Without a key, a node whose clients must log in admits other nodes and gateways only with that flag."""
+        given = {*self._common, *node.arguments}
+        is_local = node.cluster[0].startswith("127.") and "--cluster" not in given
+        return is_local and given.isdisjoint({"--insecure", "--cluster-key-file"})
 
     def launcher(self, node: Node) -> list[str]:
         """What the command of a node is preceded by."""

@@ -274,6 +274,15 @@ package struct NodeSettings: Hashable, Sendable {
 
     package var hasTLSListener: Bool { !tlsListen.isEmpty || tenantListeners.contains(where: \.isSecured) }
 
+    /// Whether a login, a client certificate or the mode of a socket keeps some local users from some items.
+    package var restrictsClients: Bool {
+        let needsCertificates = tlsClientAuthority != nil
+        if usersFile != nil { return true }
+        if tenantListeners.contains(where: { $0.path != nil || ($0.isSecured && needsCertificates) }) { return true }
+        guard clientListen.isEmpty else { return false }
+        return tlsListen.isEmpty ? unixSocket != nil : needsCertificates
+    }
+
     /// The hosts that are named, by a name or an address, with the settings that name them.
     package var hosts: [(key: String, host: String)] {
         clientAddresses.map { ($0.key, $0.place.host) }

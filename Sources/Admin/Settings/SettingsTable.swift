@@ -376,8 +376,8 @@ package enum SettingsTable {
             group: .security,
             roles: [.node, .witness],
             help: """
-                allow unencrypted traffic between nodes on non-loopback addresses when no cluster key is set; anyone \
-                who can reach the cluster port can then take over the cluster
+                allow nodes and gateways without a cluster key on non-loopback addresses, or although clients need a \
+                login, a certificate or a unix socket; anyone who can reach the cluster port can then take over the cluster
                 """
         ),
         Setting(

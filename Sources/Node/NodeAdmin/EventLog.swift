@@ -70,6 +70,10 @@ package final class EventLog: Sendable {
             )
         case .gatewayTimeouts(let address):
             logger.warning("a gateway reports that requests have timed out", metadata: ["address": "\(address)"])
+        case .refusedWithoutKey:
+            logger.warning(
+                "refused a node or gateway: clients are restricted here, so others need a key; pass --cluster-key-file"
+            )
         case .control(let event): log(event)
         }
     }

@@ -48,6 +48,8 @@ package enum NodeEvent: Sendable {
     case refusedByNode(name: String, address: String)
     /// A gateway reports that requests of its clients have timed out.
     case gatewayTimeouts(address: String)
+    /// An isolated node has refused a node or a gateway for the first time.
+    case refusedWithoutKey
 }
 
 /// How a node ended.

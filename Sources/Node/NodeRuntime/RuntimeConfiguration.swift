@@ -25,6 +25,8 @@ package struct LiveSettings: Sendable {
     package var gatewayKeys: GatewayKeys?
     /// A gateway's own key.
     package var gatewayKey: ClusterKey?
+    /// The node refuses all other nodes and gateways, because it has no key that would tell them from any local user's.
+    package var isIsolated = false
 
     package init(connectionsMax: Int, idleTimeoutSeconds: Int) {
         self.connectionsMax = connectionsMax

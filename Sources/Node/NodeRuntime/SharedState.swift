@@ -38,6 +38,9 @@ package final class SharedState: Sendable {
     }
     /// After how many seconds of silence a client is disconnected; 0 is never.
     let idleTimeoutSeconds: Atomic<Int>
+    private let isolation: Atomic<Bool>
+    /// See `LiveSettings.isIsolated`.
+    package var isIsolated: Bool { isolation.load(ordering: .relaxed) }
     /// When the control loop last ran, for `/livez`.
     let controlTurnedAt = Atomic<UInt64>(0)
     let counters = RuntimeCounters()
@@ -104,6 +107,7 @@ package final class SharedState: Sendable {
         connectionsMax = Atomic(configuration.live.connectionsMax)
         replicas = Atomic(configuration.control.replication.replicas)
         idleTimeoutSeconds = Atomic(configuration.live.idleTimeoutSeconds)
+        isolation = Atomic(configuration.live.isIsolated)
         self.configuration = configuration
         self.shards = shards
         self.disk = disk
@@ -196,6 +200,7 @@ package final class SharedState: Sendable {
     func adopt(_ settings: LiveSettings) {
         connectionsMax.store(settings.connectionsMax, ordering: .relaxed)
         idleTimeoutSeconds.store(settings.idleTimeoutSeconds, ordering: .relaxed)
+        isolation.store(settings.isIsolated, ordering: .relaxed)
         if let users = settings.users { adopt(users) }
         if let certificates = settings.certificates { adopt(certificates) }
         guard let keys = settings.gatewayKeys else { return }

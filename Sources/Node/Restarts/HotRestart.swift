@@ -66,6 +66,7 @@ package final class HotRestart: Sendable {
         var reply = try await preflight.run(
             memory: memory,
             connections: mayLoseItems ? 0 : Int(process.shared.facts().process.connections),
+            isIsolated: process.shared.isIsolated,
             needsEqualSettings: await process.restartFacts()?.needsEqualSettings ?? false
         )
         if memory?.arena == nil { reply.keepsStore = false }

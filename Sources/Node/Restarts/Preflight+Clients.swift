@@ -1,12 +1,18 @@
 import ClusterCore
 import HengeCommands
+import NodeRuntime
 import Settings
 import Startup
 
 extension Preflight.Request {
-    /// Throws if a default of the next process would cut off clients of the running one. It refuses even while none is
-    /// connected, because many applications connect for each request.
+    /// Throws if a default of the next process would cut off clients of the running one, or of its gateways.
     func requireClientsStay(under plan: StartPlan) throws(CommandError) {
+        try requireClientPortStays(under: plan)
+        if plan.configuration.live.isIsolated, isIsolated != true { try ClusterSecurity.requireNoPeers(plan.settings) }
+    }
+
+    /// It refuses even while no client is connected, because many applications connect for each request.
+    private func requireClientPortStays(under plan: StartPlan) throws(CommandError) {
         guard plan.defaultListener != nil else { return }
         let next = plan.places.map(\.name)
         // The widest first: it serves the clients of the other too.

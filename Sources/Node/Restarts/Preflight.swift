@@ -31,6 +31,8 @@ package struct Preflight: Sendable {
         var diskFile: String?
         /// `store.memory`. Nil from release 0.4, and from a gateway.
         var memoryBytes: Int?
+        /// `LiveSettings.isIsolated`. Nil up to release 0.6.
+        var isIsolated: Bool?
 
         /// Whether the request is from a node of release 0.4 or older. A gateway has no store format.
         var isFromOutdatedNode: Bool { storeFormat != 0 && memoryBytes == nil }
@@ -91,6 +93,7 @@ package struct Preflight: Sendable {
     func run(
         memory: StoreMemory?,
         connections: Int,
+        isIsolated: Bool,
         needsEqualSettings: Bool = false
     ) async throws(CommandError) -> Reply {
         let request = Request(
@@ -100,7 +103,8 @@ package struct Preflight: Sendable {
             fixed: fixed,
             requiredSettings: needsEqualSettings ? clusterSettings : nil,
             diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) },
-            memoryBytes: memory == nil ? nil : memoryBytes
+            memoryBytes: memory == nil ? nil : memoryBytes,
+            isIsolated: isIsolated
         )
         let others = request.sockets.count + Self.otherDescriptorCount + (memory?.disk == nil ? 0 : 1)
         try Self.requireRoom(for: connections, beside: others)

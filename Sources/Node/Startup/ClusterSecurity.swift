@@ -1,12 +1,13 @@
+import ClusterControl
 import ClusterCore
 import Encryption
-import HengeCommands
+package import HengeCommands
 import Logging
 import Persistence
-import Settings
+package import Settings
 
-/// Which cluster keys a node starts with, and where it may listen if it has none.
-enum ClusterSecurity {
+/// Which cluster keys a node starts with, and where it may listen and whom it admits if it has none.
+package enum ClusterSecurity {
     /// The keys of the data directory or of the settings; nil where there are none.
     static func keyRing(
         in directory: DirectoryContents,
@@ -42,6 +43,42 @@ enum ClusterSecurity {
         } catch {
             throw CommandError(.usage, "cannot read the cluster key: \(error)")
         }
+    }
+
+    /// Whether the node must refuse all other nodes and gateways. Without a key, any local user could start one, and so
+    /// bypass what restricts the clients.
+    ///
+    /// Throws if the node has, or is meant to have, other members.
+    static func isIsolated(
+        _ settings: NodeSettings,
+        hasKey: Bool,
+        directory: () throws(CommandError) -> DirectoryContents
+    ) throws(CommandError) -> Bool {
+        guard !hasKey, !settings.isInsecure, settings.restrictsClients else { return false }
+        guard settings.seeds.isEmpty, try directory().identity.memory.members?.isEmpty != false else {
+            throw needsKey(settings)
+        }
+        return true
+    }
+
+    /// Throws if a node or a gateway is connected to the running node, which isolation would cut off.
+    package static func requireNoPeers(_ settings: NodeSettings) throws(CommandError) {
+        if TCPTable.localPorts(in: .established).contains(settings.clusterListen.port) { throw needsKey(settings) }
+    }
+
+    private static func needsKey(_ settings: NodeSettings) -> CommandError {
+        let cause =
+            settings.usersFile != nil
+            ? "the clients' login" : settings.tlsClientAuthority != nil ? "client certificates" : "the socket's mode"
+        // The address is on loopback by now. With `insecure` alone, its default would be open to other hosts too.
+        return CommandError(
+            .usage,
+            """
+            without a cluster key, any local user can bypass \(cause) with a node or gateway of their own: stop all \
+            nodes and add key-file = "FILE" under [cluster] (--cluster-key-file; 'henge keyring generate' creates a \
+            key); if you trust all local users, add insecure = true and listen = "\(settings.clusterListen)" there instead
+            """
+        )
     }
 
     /// Without a key, restricts the cluster port to loopback unless `--insecure` is set.

@@ -46,11 +46,4 @@ package struct DefaultPorts {
         let isSecond = ports.contains { listening.contains(isRunning ? $0.derived : $0.usual.port) }
         resolved = isSecond ? try given.asSecondInstance() : given
     }
-
-    /// The TCP ports at which anybody listens; see proc_net(5).
-    static func listeningPorts() -> Set<UInt16> {
-        let tables = ["tcp", "tcp6"].flatMap { (try? WholeFile.read("/proc/self/net/\($0)")) ?? [] }
-        let rows = String(decoding: tables, as: UTF8.self).split(separator: "\n").map { $0.split(separator: " ") }
-        return Set(rows.filter { $0.count > 3 && $0[3] == "0A" }.compactMap { UInt16($0[1].suffix(4), radix: 16) })
-    }
 }

@@ -8,6 +8,7 @@ package import Encryption
 package import HengeCommands
 package import Logging
 package import NodeRuntime
+import Persistence
 import Release
 package import Settings
 import Synchronization
@@ -27,6 +28,8 @@ package final class RunningSettings: Sendable {
         var access: AccessFiles
         var settingsFiles: SettingsWatch
         var keyFile: KeyFileWatch
+        /// See `LiveSettings.isIsolated`.
+        var isIsolated: Bool
 
         /// Returns the keys whose values have changed, and those that wait for a restart.
         mutating func takeLive(from newer: ResolvedSettings) -> (taken: [String], waiting: [String]) {
@@ -44,6 +47,7 @@ package final class RunningSettings: Sendable {
     /// Only the queue of `poller` changes it.
     private let state: Mutex<State>
     private let clientPlaces: [ClientPlace]
+    private let hasClusterKey: Bool
     private let defaultListener: DefaultListener?
     /// See `DefaultListener.advice`.
     package let listenerAdvice: String?
@@ -68,10 +72,12 @@ package final class RunningSettings: Sendable {
                 commonSettings: plan.configuration.live.control.commonSettings,
                 access: plan.access,
                 settingsFiles: SettingsWatch(startingWith: resolved),
-                keyFile: KeyFileWatch(plan.settings.clusterKeyFile)
+                keyFile: KeyFileWatch(plan.settings.clusterKeyFile),
+                isIsolated: plan.configuration.live.isIsolated
             )
         )
         clientPlaces = plan.configuration.clientPlaces
+        hasClusterKey = plan.configuration.keyRing != nil
         (defaultListener, listenerAdvice) = (plan.defaultListener, plan.listenerAdvice)
         poller = FilePoller(logger: logger)
         self.gate = gate
@@ -177,6 +183,7 @@ package final class RunningSettings: Sendable {
         if !first.isEmpty { next.settings.usersFile = newer.settings.usersFile }
         let (taken, waiting) = next.takeLive(from: newer)
         next.access = try AccessFiles(next.settings, listener: defaultListener)
+        if !first.isEmpty, !next.isIsolated, !next.settings.isGateway { next.isIsolated = try isolates(next.settings) }
         // Nothing can fail from here on.
         next.settingsFiles.compare(next.resolved, with: newer)
         next.keyFile = KeyFileWatch(next.settings.clusterKeyFile)
@@ -191,12 +198,22 @@ package final class RunningSettings: Sendable {
         return Change(live: live, report: report)
     }
 
+    /// Whether a first users file isolates the node. Throws if that would cut off a member or a gateway.
+    private func isolates(_ settings: NodeSettings) throws(CommandError) -> Bool {
+        let isolates = try ClusterSecurity.isIsolated(settings, hasKey: hasClusterKey) { () throws(CommandError) in
+            try DirectoryContents(reading: settings.dataDirectory)
+        }
+        if isolates { try ClusterSecurity.requireNoPeers(settings) }
+        return isolates
+    }
+
     /// Puts a state into effect, except in the threads that get the result.
     private func commit(_ next: State) -> LiveSettings {
         gate.adopt(next.access.tokens, certificates: next.access.adminCertificates)
         writer.level = next.settings.logLevel.level
-        let live = Self.live(next.settings, next.resolved, next.access)
-        state.withLock {
+        var live = Self.live(next.settings, next.resolved, next.access)
+        live.isIsolated = next.isIsolated
+        state.withLock { [live] in
             $0 = next
             $0.commonSettings = live.control.commonSettings
         }

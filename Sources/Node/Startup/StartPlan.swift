@@ -50,7 +50,10 @@ package struct StartPlan {
             let keyRing = try ClusterSecurity.keyRing(in: directory, given, logger)
             settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
             access = try AccessFiles(settings, listener: defaultListener)
-            let live = RunningSettings.live(settings, resolved, access)
+            // A witness follows the nodes whose file it shares.
+            given.clusterListen = settings.clusterListen
+            var live = RunningSettings.live(settings, resolved, access)
+            live.isIsolated = try ClusterSecurity.isIsolated(given, hasKey: keyRing != nil) { directory }
             configuration = try RuntimeConfiguration.make(settings, directory.identity, keyRing, live)
         } else {
             settings = given
@@ -101,7 +104,7 @@ package struct StartPlan {
     /// `henge config print`: the settings of a start, or of the node that runs with them. It drops root's privileges too.
     package static func predict(_ given: ResolvedSettings) throws -> ResolvedSettings {
         let resolved = try UserSwitch(given, createsHome: false).resolved
-        return try DefaultPorts(predicting: resolved, listening: DefaultPorts.listeningPorts()).resolved
+        return try DefaultPorts(predicting: resolved, listening: TCPTable.localPorts(in: .listening)).resolved
     }
 
     /// `henge config check`: beside a node that may be running, and perhaps as another user.

@@ -78,6 +78,9 @@ enum Server {
             )
         }
         if let advice = plan.listenerAdvice { logger.warning("\(advice)") }
+        if configuration.live.isIsolated {
+            logger.notice("no cluster key, and clients are restricted: this node admits no other node or gateway")
+        }
         if settings.withheldBytes > 0 {
             logger.notice(
                 "the store uses less than -m, so that the process fits into its memory limit; --memory does not do that",

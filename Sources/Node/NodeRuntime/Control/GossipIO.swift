@@ -139,6 +139,7 @@ final class GossipIO: GossipStreamOwner {
 
     private func receive(_ bytes: UnsafeRawBufferPointer, from source: Endpoint, ageNanoseconds: UInt64) {
         guard encryptor != nil else {
+            if shared.isIsolated { return }
             if GossipEncryptor.isEncrypted(bytes) { shared.refused(.sealed, at: source, isDatagram: true) }
             owner.receive(datagram: bytes, from: source, isStreamed: false, ageNanoseconds: ageNanoseconds)
             return

@@ -23,6 +23,7 @@ final class PeerAcceptor {
     private let group: ListenerGroup
     let relays: RelayServer
     private var greetings: [ObjectIdentifier: Greeting] = [:]
+    private var hasLoggedIsolation = false
 
     /// - Parameter deliver: takes the connections of other nodes.
     init(loop: EventLoop, group: ListenerGroup, shared: SharedState, deliver: @escaping (ArrivingPeer) -> Void) {
@@ -88,6 +89,10 @@ final class PeerAcceptor {
         rest: [UInt8],
         encryption: EncryptedConnection?
     ) {
+        guard !shared.isIsolated else {
+            if !exchange(&hasLoggedIsolation, with: true) { shared.control.post(.log(.refusedWithoutKey)) }
+            return refuse(greeting)
+        }
         guard caller.clusterName == shared.configuration.clusterName else {
             refuse(greeting)
             return
