@@ -5,6 +5,7 @@ import ClusterCore
 struct FakeNode: NodeAdministration {
     var report = FakeNode.status()
     var isLive = true
+    let sessionMask = SessionMask()
     var ready = Readiness(ready: true)
     var refusal: AdministrationError?
     var beforeMetrics: @Sendable () async -> Void = {}

@@ -37,6 +37,8 @@ package final class AdminGate: Sendable {
     private struct State {
         var tokens: Tokens?
         var certificates: TLSContext?
+        /// Whether callers on loopback need a token to see keys too.
+        var hidesKeys: Bool
         var guesses = GuessCounter()
         var deeds: [Deed: [ChangeReport]] = [:]
         var feedsRefused: UInt64 = 0
@@ -45,8 +47,6 @@ package final class AdminGate: Sendable {
 
     /// Whether any caller may read, as callers on loopback may.
     private let isOpenToReaders: Bool
-    /// Whether callers on loopback need a token to see keys too.
-    private let hidesKeys: Bool
     private let state: Mutex<State>
 
     package init(
@@ -55,9 +55,8 @@ package final class AdminGate: Sendable {
         isOpenToReaders: Bool = false,
         hidesKeys: Bool = false
     ) {
-        self.hidesKeys = hidesKeys
         self.isOpenToReaders = isOpenToReaders
-        state = Mutex(State(tokens: tokens, certificates: certificates))
+        state = Mutex(State(tokens: tokens, certificates: certificates, hidesKeys: hidesKeys))
     }
 
     /// Applies reloaded files; nil if there is no such file.
@@ -67,6 +66,11 @@ package final class AdminGate: Sendable {
             state.certificates = certificates
         }
     }
+
+    /// For a first users file: from now on, keys need a token or the socket.
+    package func hideKeys() { state.withLock { $0.hidesKeys = true } }
+
+    private var hidesKeys: Bool { state.withLock { $0.hidesKeys } }
 
     /// The certificates presented to TLS clients.
     package var certificates: TLSContext? { state.withLock { $0.certificates } }

@@ -154,6 +154,9 @@ package struct AdminRouter: Sendable {
             // A caller on the admin socket is fully trusted, and so is the name that it sends. Its uid often identifies
             // no person.
             if case .socket = request.origin, let sender = request.sender { change.who += " (\(sender.prefix(63)))" }
+            if route.showsKeys, !gate.access(request.origin, authorization: request.authorization).readsValues {
+                call.mask = administration.asNode?.sessionMask
+            }
             call.caller = "\(change.who) from \(change.from)"
             let response = await answer(call)
             change.result = response.reason ?? change.result
@@ -218,6 +221,23 @@ package struct AdminRouter: Sendable {
         var reach = Reach.cluster
         /// The caller's name and origin.
         var caller = "-"
+        /// Nil if the caller may see session ids.
+        var mask: SessionMask?
+
+        func response(_ report: some MaskableReport) -> AdminResponse {
+            AdminRouter.json(mask.map(report.masked(by:)) ?? report)
+        }
+
+        /// The same for a member's report, which has whole keys.
+        func response<Report: MaskableReport>(
+            _: Report.Type,
+            in body: [UInt8]
+        ) throws(AdministrationError) -> AdminResponse {
+            guard let report = try? JSONDecoder().decode(Report.self, from: Data(body)) else {
+                throw .unavailable("the member's report is unreadable: ask that member itself")
+            }
+            return response(report)
+        }
 
         /// Describes the request: its path, and the node, cluster key or tenant that it names. Never an item.
         var subject: String {
@@ -262,6 +282,13 @@ package struct AdminRouter: Sendable {
             guard request.target == route.rawValue else { throw wrongBody }
             let flush: PrefixFlushRequest = try decoded()
             if let problem = flush.problem { throw .malformed(problem) }
+            // Counts for ever longer prefixes would spell out an id.
+            if let mask, (flush.prefixes + flush.except).contains(where: { mask.masked($0) != $0 }) {
+                throw .refused(
+                    check: "access",
+                    detail: "a prefix may contain a session id: use the role admin or the node's admin socket"
+                )
+            }
             return flush
         }
 
@@ -307,6 +334,10 @@ package struct AdminRouter: Sendable {
         }
         let target = pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
         guard let answer = try await administration.asNode?.ask(node: name, target) else { return nil }
+        if call.mask != nil, answer.status == 200 {
+            if call.route == .traffic { return try call.response(TrafficReport.self, in: answer.body) }
+            if call.route == .memory { return try call.response(MemoryReport.self, in: answer.body) }
+        }
         let type =
             answer.status >= 400 ? Self.problemType : call.route == .metrics ? Self.metricsType : "application/json"
         return AdminResponse(status: answer.status, contentType: type, body: answer.body)
@@ -377,8 +408,8 @@ package struct AdminRouter: Sendable {
         case .figures: return Self.json(await node.statistics())
         case .overview: return Self.json(await node.overview())
         case .history: return Self.json(await node.history(call.reach, since: try query.number("since")))
-        case .traffic: return Self.json(await node.traffic(call.reach))
-        case .memory: return Self.json(await node.memory(call.reach))
+        case .traffic: return call.response(await node.traffic(call.reach))
+        case .memory: return call.response(await node.memory(call.reach))
         case .live:
             var response = AdminResponse(contentType: "text/event-stream", body: [])
             response.feed = LiveFeed(administration: node, gate: gate, request: call.request)

@@ -33,7 +33,8 @@ struct LiveFeed: Sendable {
                 if round == 0 || !news.events.isEmpty || !news.changes.isEmpty { try await send("events", news) }
                 if round % Self.slowRounds == 0 {
                     if access.keys {
-                        let all = await administration.traffic(.cluster)
+                        var all = await administration.traffic(.cluster)
+                        if !access.readsValues { all = all.masked(by: administration.sessionMask) }
                         try await send(
                             "traffic",
                             TrafficReport(sum: [all], hotKeysMax: Self.hotKeysMax, rowsMax: Self.rowsMax)

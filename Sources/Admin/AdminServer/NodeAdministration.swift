@@ -1,3 +1,5 @@
+package import ClusterCore
+
 /// What the admin port asks of any process behind it.
 package protocol MonitoredProcess: Sendable {
     /// Nil for a gateway or a bridge.
@@ -82,6 +84,9 @@ package protocol NodeAdministration: ProcessAdministration {
 
     /// The samples of the last hour that ended after `since`, in seconds since 1970.
     func history(_ reach: Reach, since: UInt64) async -> HistoryReport
+
+    /// For the keys in reports to callers who may not read values.
+    var sessionMask: SessionMask { get }
 
     /// What clients asked for in the last minute.
     func traffic(_ reach: Reach) async -> TrafficReport

@@ -92,9 +92,6 @@ extension NodeSettings {
         if disk.directory != nil, disk.itemBytesMin >= itemBytesMax {
             warnings.append("disk.min-item is not below store.max-item-size, so the disk tier stays empty: lower it")
         }
-        if usersFile != nil, !hidesKeys, !isGateway {
-            warnings.append("every local user can read hot keys on the admin port without a login: set admin.hide-keys")
-        }
         if memoryBytes > memoryBytesUnthrottled, !isGateway {
             warnings.append(
                 """

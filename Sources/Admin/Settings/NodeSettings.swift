@@ -152,7 +152,7 @@ package struct NodeSettings: Hashable, Sendable {
     /// How many misses of cache-aside keys the process remembers until their refills.
     package var openMissesMax = 131_072
     static let openMissesRange = 1024...16_777_216
-    /// Whether callers on loopback need a token to see cache keys at the admin port.
+    /// Whether callers on loopback need a token to see cache keys at the admin port, even if they can read the items.
     package var hidesKeys = false
 
     /// Who may serve when the cluster is split.

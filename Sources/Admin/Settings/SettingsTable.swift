@@ -986,8 +986,8 @@ package enum SettingsTable {
             roles: [.node, .witness],
             scope: .compared,
             help: """
-                show cache keys, such as the hot keys of 'henge top', only with a token or on the admin socket; \
-                otherwise every local user can read them on the admin port
+                show cache keys, such as the hot keys of 'henge top', only with a token or on the admin socket, even \
+                if every local user can read the items; with a cluster key or restricted clients, they are always hidden
                 """
         ),
     ]

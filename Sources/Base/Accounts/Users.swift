@@ -23,7 +23,7 @@ package struct Rights: OptionSet, Hashable, Sendable {
     package static let write = Rights(rawValue: 2)
     /// To flush all items.
     package static let flush = Rights(rawValue: 4)
-    /// To list keys.
+    /// To list and watch keys, together with `read`.
     package static let list = Rights(rawValue: 8)
     package static let all: Rights = [.read, .write, .flush, .list]
 

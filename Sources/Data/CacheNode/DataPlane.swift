@@ -301,7 +301,9 @@ package struct DataPlane: ~Copyable {
     package mutating func record(_ topics: WatchTopics) { sessions.responder.recorder.follow(topics) }
 
     /// Publishes the recorded requests, and writes to this worker's watchers. Call it each turn while there are topics.
-    package mutating func advanceWatchers(now: Now) { sessions.advanceWatchers(now: now) }
+    package mutating func advanceWatchers(now: Now) {
+        sessions.advanceWatchers(masking: router.topology.sessions, now: now)
+    }
 
     /// Whether `advanceWatchers` has work for which no other worker will wake this one.
     package var areWatchersDue: Bool { !sessions.responder.recorder.isEmpty || sessions.watchers.isDue }

@@ -1,7 +1,7 @@
 package import AdminServer
 import CacheNode
 import ClusterControl
-import ClusterCore
+package import ClusterCore
 import Encryption
 import Glibc
 package import Logging
@@ -403,6 +403,9 @@ package final class Administration: NodeAdministration {
             sum: await parts(own, "/v1/history?since=\(since)", reach, isPatient: since == 0)
         )
     }
+
+    /// The node's own prefixes count before the cluster has adopted them.
+    package var sessionMask: SessionMask { SessionMask(node.shared.topology?.sessions ?? .empty, running.sessions) }
 
     package func traffic(_ reach: Reach) async -> TrafficReport {
         TrafficReport(sum: await parts(recorder.traffic(), "/v1/traffic", reach))

@@ -2,7 +2,7 @@ import Accounts
 package import AdminServer
 import CacheStore
 import ClusterControl
-import ClusterCore
+package import ClusterCore
 import Dispatch
 package import Encryption
 package import HengeCommands
@@ -117,6 +117,8 @@ package final class RunningSettings: Sendable {
         state.withLock { $0.access.unusableCount + [$0.settingsFiles.isUnusable, $0.keyFile.isUnusable].count { $0 } }
     }
 
+    package var sessions: SessionPrefixes { state.withLock { $0.settings.sessions } }
+
     package var savesOnStop: Bool { state.withLock { $0.settings.savesOnStop } }
 
     /// A hash of the settings that should be equal on all nodes. It omits the version, which differs in an upgrade.
@@ -210,6 +212,7 @@ package final class RunningSettings: Sendable {
     /// Puts a state into effect, except in the threads that get the result.
     private func commit(_ next: State) -> LiveSettings {
         gate.adopt(next.access.tokens, certificates: next.access.adminCertificates)
+        if next.settings.restrictsClients { gate.hideKeys() }
         writer.level = next.settings.logLevel.level
         var live = Self.live(next.settings, next.resolved, next.access)
         live.isIsolated = next.isIsolated

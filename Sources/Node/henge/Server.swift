@@ -93,7 +93,8 @@ enum Server {
             access.tokens,
             certificates: access.adminCertificates,
             isOpenToReaders: settings.isAdminInsecure,
-            hidesKeys: settings.hidesKeys
+            // Otherwise every local user can read all items anyway.
+            hidesKeys: settings.hidesKeys || configuration.keyRing != nil || given.restrictsClients
         )
         let running = RunningSettings(
             resolved,

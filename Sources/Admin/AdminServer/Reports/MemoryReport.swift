@@ -168,7 +168,7 @@ package struct MemoryReport: Codable, Hashable, Sendable {
         }
     }
 
-    private static func merge(_ rows: [Row]) -> [Row] {
+    static func merge(_ rows: [Row]) -> [Row] {
         let merged: [[String?]: Row] = Dictionary(rows.map { ([$0.tenant, $0.name], $0) }) { $0.adding($1) }
         return merged.values.sorted { (one: Row, other: Row) in
             (other.bytes, other.reads, one.name, one.tenant ?? "") < (

@@ -1,3 +1,5 @@
+import Accounts
+
 /// What an operation would do, as shown before its confirmation prompt: the response to `GET /v1/preview`.
 package struct Preview: Codable, Hashable, Sendable {
     package enum Operation: String, Codable, CaseIterable, Hashable, Sendable {
@@ -48,4 +50,7 @@ package struct AccessReport: Codable, Hashable, Sendable {
     @Reported package var keys: Bool
     /// Whether this node has tokens, so that one can sign in.
     @Reported package var tokens: Bool
+
+    /// Whether the caller may read values, and so see session ids.
+    var readsValues: Bool { role == Route.value.definition.role?.rawValue }
 }

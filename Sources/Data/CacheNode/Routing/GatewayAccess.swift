@@ -54,7 +54,7 @@ package struct GatewayAccess: Hashable, Sendable {
         case .increment, .decrement: [.read, .write]
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .touch, .delete, .discard: .write
         case .flush: .flush
-        case .list: .list
+        case .list: [.list, .read]
         case .endRefill: .read
         }
     }

@@ -9,6 +9,8 @@ struct KeyListing {
         case metadump
         case keys
         case cachedump
+        /// Fetches one part and drops it. A gateway learns in this way whether its key allows a `watch`.
+        case trial
     }
 
     private let form: Form
@@ -17,11 +19,20 @@ struct KeyListing {
     private var cursor = ListingCursor()
     /// Items still to be written.
     private var remaining: Int
+    /// What the client of a trial wants to watch.
+    private var topics: WatchTopics = []
+    /// `topics`, once the trial has succeeded.
+    private(set) var allowedWatch: WatchTopics?
 
     init(_ form: Form, isLocal: Bool, limit: Int = .max) {
         self.form = form
         self.isLocal = isLocal
         remaining = limit
+    }
+
+    init(trialFor topics: WatchTopics) {
+        self.init(.trial, isLocal: false, limit: 0)
+        self.topics = topics
     }
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
@@ -30,6 +41,7 @@ struct KeyListing {
         isLocal = try reader.integer(UInt8.self) != 0
         remaining = try reader.integer()
         cursor = try ListingCursor(&reader)
+        if form == .trial { topics = WatchTopics(rawValue: try reader.integer()) }
     }
 
     func append(to buffer: inout ByteBuffer) {
@@ -37,6 +49,7 @@ struct KeyListing {
         buffer.append(isLocal ? 1 : 0)
         buffer.appendInteger(remaining)
         cursor.append(to: &buffer)
+        if form == .trial { buffer.append(topics.rawValue) }
     }
 
     /// Answers `lru_crawler`, and returns the listing that it begins, if any.
@@ -61,7 +74,7 @@ struct KeyListing {
     /// Asks for about as much as the session's output takes. As text, items are up to four times as long.
     func nextQuery(of session: ClientSession) -> ListingQuery {
         let room = session.storage.pointee.memory.outputBytesMax - session.output.unsentBytes
-        let bytesMax = min(max(room / 4, 1), ListingRequest.partBytesMax)
+        let bytesMax = form == .trial ? 1 : min(max(room / 4, 1), ListingRequest.partBytesMax)
         return ListingQuery(cursor: cursor, tenant: session.tenant, bytesMax: bytesMax, isLocal: isLocal)
     }
 
@@ -70,6 +83,10 @@ struct KeyListing {
         if case .failure(.denied(let denial)) = part {
             ResponseWriter.error(denial == .key ? .gatewayDenied : notAllowed, to: &buffer)
             return true
+        }
+        if form == .trial, case .success = part {
+            allowedWatch = topics
+            return false
         }
         do throws(MalformedBytes) {
             guard case .success(let part) = part else { throw MalformedBytes() }
@@ -93,6 +110,7 @@ struct KeyListing {
         case .metadump: .metadumpNotAllowed
         case .keys: .keyDumpNotAllowed
         case .cachedump: .cacheDumpNotAllowed
+        case .trial: .watchNotAllowed
         }
     }
 
@@ -104,6 +122,7 @@ struct KeyListing {
         let (valueBytes, expiry) = (Int(item.valueBytes), item.expiry == 0 ? nil : item.expiry)
         switch form {
         case .cachedump: DumpWriter.cacheDumpItem(key: item.key, valueLength: valueBytes, expiry: expiry, to: &buffer)
+        case .trial: break
         case .keys: DumpWriter.keyDumpItem(key: item.key, isEncoded: item.isEncoded, to: &buffer)
         case .metadump:
             let facts = DumpWriter.ItemFacts(

@@ -36,6 +36,7 @@ struct SessionDispatcher: ~Copyable {
     private let allowsFlush: Bool
     private let allowsWatch: Bool
     private let hasTenantListeners: Bool
+    private let isGateway: Bool
 
     init(worker: UInt16, configuration: DataPlaneConfiguration, refills: consuming RefillMatcher) {
         responder = Responder(worker: worker, configuration, refills: refills)
@@ -50,6 +51,7 @@ struct SessionDispatcher: ~Copyable {
         statistics = StatisticsReporter(worker: worker, configuration)
         (watchers, allowsWatch) = (Watchers(worker: worker), configuration.allowsWatch)
         hasTenantListeners = !configuration.listenerTenants.isEmpty
+        isGateway = configuration.gatewayReads != nil
     }
 
     /// See `DataPlane.receive`.
@@ -491,9 +493,9 @@ struct SessionDispatcher: ~Copyable {
         case .watch:
             switch WatchQuery(arguments: request.arguments(in: bytes)) {
             case .refused(let error): session.write { format.write(error, to: &$0) }
-            case .topics(let topics):
-                if let error = addWatcher(session, topics) { return session.write { format.write(error, to: &$0) } }
-                session.write { ResponseWriter.status(.ok, to: &$0) }
+            case .topics(let topics) where isGateway && allowsWatch && mayList(session):
+                session.storage.pointee.state.listing = KeyListing(trialFor: topics)
+            case .topics(let topics): beginWatch(session, topics)
             }
         case .quit:
             finish(format, session)
@@ -501,8 +503,14 @@ struct SessionDispatcher: ~Copyable {
         }
     }
 
+    /// Keys can be session ids, which are worth as much as values.
     private func mayList(_ session: ClientSession) -> Bool {
-        listings != .none && session.storage.pointee.state.rights.contains(.list)
+        listings != .none && session.storage.pointee.state.rights.isSuperset(of: [.list, .read])
+    }
+
+    private mutating func beginWatch(_ session: ClientSession, _ topics: WatchTopics) {
+        if let error = addWatcher(session, topics) { return session.write { ResponseWriter.error(error, to: &$0) } }
+        session.write { ResponseWriter.status(.ok, to: &$0) }
     }
 
     /// Makes a session a watcher, or returns why not.
@@ -511,7 +519,9 @@ struct SessionDispatcher: ~Copyable {
     }
 
     /// See `DataPlane.advanceWatchers`.
-    mutating func advanceWatchers(now: Now) { watchers.advance(&responder, now: now) }
+    mutating func advanceWatchers(masking sessions: SessionPrefixes, now: Now) {
+        watchers.advance(&responder, sessions: sessions, now: now)
+    }
 
     /// Answers a command without a key.
     private func finish(_ format: ReplyFormat, _ session: ClientSession) {
@@ -560,6 +570,10 @@ struct SessionDispatcher: ~Copyable {
         for _ in 0..<Self.listingPartsPerTurnMax {
             guard !session.hasPlaces, session.hasRoom, let listing = session.storage.pointee.state.listing else {
                 break
+            }
+            if let topics = listing.allowedWatch {
+                session.storage.pointee.state.listing = nil
+                return beginWatch(session, topics)
             }
             guard router.hasRoomForListing else { return responder.scheduler.starve(session) }
             let query = listing.nextQuery(of: session)

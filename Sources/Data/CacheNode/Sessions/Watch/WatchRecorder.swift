@@ -52,11 +52,16 @@ struct WatchRecorder: ~Copyable {
         batch.pointee.events.append((event, start..<end))
     }
 
-    /// Moves the events to the watchers' queues.
-    func publish(to queues: inout WatchQueues, now: Now) {
+    /// Moves the events to the watchers' queues, without the ids of sessions.
+    func publish(to queues: inout WatchQueues, mask: SessionMask, now: Now) {
         let keys = batch.pointee.keys.bytes
-        for (event, key) in batch.pointee.events {
-            queues.append(event, key: UnsafeRawBufferPointer(rebasing: keys[key]), now: now)
+        for (event, range) in batch.pointee.events {
+            let key = UnsafeRawBufferPointer(rebasing: keys[range])
+            if let start = mask.idStart(in: key) {
+                (Array(key[..<start]) + SessionMask.mark).withUnsafeBytes { queues.append(event, key: $0, now: now) }
+            } else {
+                queues.append(event, key: key, now: now)
+            }
         }
         for (audience, count) in batch.pointee.dropped { queues.skip(count, audience.topic, tenant: audience.tenant) }
         batch.pointee.events.removeAll(keepingCapacity: true)

@@ -12,6 +12,7 @@ struct Watchers {
 
     private let worker: UInt16
     private var watchers: [Watcher] = []
+    private var masking = (sessions: SessionPrefixes.empty, mask: SessionMask())
     /// Nil where there are no other threads; `watch` is refused then.
     var exchange: (any WatchExchange)?
 
@@ -40,12 +41,13 @@ struct Watchers {
     }
 
     /// Publishes the worker's events, and gives new lines to each of its watchers whose earlier ones have left.
-    mutating func advance(_ responder: inout Responder, now: Now) {
+    mutating func advance(_ responder: inout Responder, sessions: SessionPrefixes, now: Now) {
         guard let exchange, !watchers.isEmpty || !responder.recorder.isEmpty else { return }
         for index in watchers.indices { watchers[index].isBehind = !watchers[index].session.output.isEmpty }
+        if masking.sessions != sessions { masking = (sessions, SessionMask(sessions)) }
         var deliveries: [(session: ClientSession, lines: [UInt8])] = []
-        exchange.withQueues { [watchers] queues in
-            responder.recorder.publish(to: &queues, now: now)
+        exchange.withQueues { [watchers, mask = masking.mask] queues in
+            responder.recorder.publish(to: &queues, mask: mask, now: now)
             for watcher in watchers where !watcher.isBehind {
                 deliveries.append((watcher.session, queues.take(watcher.id)))
             }
