@@ -342,9 +342,14 @@ class SourcesTest(BridgeCase):
                 self.assertIn("CLIENT_ERROR", talk.ask(request))
         self.assertEqual(reader.get("session:0"), "new")
 
-        # Without a users file, a client's login is neither needed nor stored as an item.
+        # Without a users file, a client needs the old server's login, which is not stored as an item.
         plain = self.start_bridge(old, at_node, *sides, name="plain")
-        self.assertIsNone(self.connect(plain.client).get("login"))
+        for request in ("get login", "mg login v", "flush_all", "set key 0 0 1\r\nx"):
+            self.assertIn("CLIENT_ERROR", self.connect(plain.client).ask(request))
+        binary = bmemcached.Client([text_of(plain.client)])
+        self.addCleanup(binary.disconnect_all)
+        self.assertRaises(bmemcached.exceptions.MemcachedException, binary.get, "login")
+        self.assertEqual(self.connect(plain.client).set("shop", PASSWORD), "STORED")
         self.assertIn("authentication failure", self.connect(plain.client).set("login", "shop wrong"))
         talk = self.connect(plain.client)
         self.assertEqual((talk.set("login", f"shop {PASSWORD}"), talk.get("login")), ("STORED", None))
@@ -353,6 +358,20 @@ class SourcesTest(BridgeCase):
         self.assert_refused([untrusting], "switch", "certificate")
         reading = self.start_bridge(old, at_node, *sides, "--henge-login-file", self.login_file("reader"), name="ro")
         self.assert_refused([reading], "switch --force --allow-items", "all rights")
+
+    def test_the_login_at_henge_is_lent_only_to_the_user_default(self) -> None:
+        users, anybody = self.files / "users", self.files / "anybody"
+        edit(users, "add", "shop", password=PASSWORD)
+        edit(anybody, "add", "default", password=None)
+        old, node = self.start_old().address, self.start_node("--users-file", str(users))
+        login = ("--henge-login-file", self.login_file("shop"))
+        places = ("--listen", f"{nodes.HOST}:{ports.free(1)[0]}", "--old", text_of(old), "--henge", text_of(node))
+        command = [support.henge, "bridge", "serve", *places, "--data-dir", self.files / "b", "--keep-after-crash", "--new"]
+        done = subprocess.run([*command, *login], capture_output=True, text=True, timeout=20)
+        self.assertEqual(done.returncode, 2, done.stderr)
+        self.assertIn("henge user add default", done.stderr)
+        bridge = self.start_bridge(old, node, *login, "--users-file", anybody)
+        self.assertEqual(self.connect(bridge.client).set("key", "1"), "STORED")
 
     @support.long
     def test_sasl(self) -> None:

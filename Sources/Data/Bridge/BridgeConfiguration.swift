@@ -22,7 +22,7 @@ package struct BridgeConfiguration: Sendable {
     /// The lifetime of a moved item whose expiry the source does not report; nil: such an item is not copied.
     package var assumedSeconds: Int?
     package var flushesAfterCrash = false
-    /// Nil: clients need no login.
+    /// Nil: clients need the login of the old server, if it has one.
     package var users: Users?
     package var connectionsMax = 10_000
     package var itemBytesMax = ProtocolLimits.itemBytesMax
@@ -30,7 +30,7 @@ package struct BridgeConfiguration: Sendable {
 
     package init() {}
 
-    /// Without a users file, clients may log in with the bridge's own account at the old server.
+    /// Without a users file, clients must log in with the bridge's own account at the old server.
     var takesLogins: Bool { users != nil || logins[.old] != nil }
 }
 

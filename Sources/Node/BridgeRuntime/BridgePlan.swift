@@ -29,6 +29,13 @@ struct BridgePlan: Sendable {
             the old server whenever the bridge starts again
             """
         )
+        try Self.require(
+            flags.hengeLoginFile == nil || flags.usersFile != nil || flags.oldLoginFile != nil,
+            """
+            whoever reaches the bridge would use the login of --henge-login-file: pass --users-file; for clients \
+            without a password, create it with 'henge user add default --users-file FILE'
+            """
+        )
         try Self.require(!flags.dataDir.isEmpty, "--data-dir: the path is empty")
         var sources = AccessFiles.Sources()
         (sources.users, sources.allowsOneTenantOnly, sources.tokens) = (flags.usersFile, true, flags.tokensFile)

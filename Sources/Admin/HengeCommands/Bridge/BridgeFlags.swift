@@ -46,7 +46,10 @@ package struct BridgeFlags: ParsableArguments, Sendable {
     @Option(help: help("certificate chain for --listen-tls (PEM)", "FILE"), completion: .file())
     package var tlsCertificate: String?
     @Option(help: help("private key for --listen-tls (PEM)", "FILE"), completion: .file()) package var tlsKey: String?
-    @Option(help: help("file from 'henge user'; if unset, clients need no password", "FILE"), completion: .file())
+    @Option(
+        help: help("file from 'henge user'; if unset, clients need the login of --old-login-file, if any", "FILE"),
+        completion: .file()
+    )
     package var usersFile: String?
     @Option(help: help("maximum number of client connections", "N")) package var maxConnections = 10_000
     @Option(help: help("maximum size of an item; set it like the old server's -I", "SIZE")) package var maxItemSize =

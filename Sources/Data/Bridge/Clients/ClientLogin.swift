@@ -7,8 +7,6 @@ enum ClientLogin {
     case needed(since: Instant)
     /// The user `default`, whose first line may be a login.
     case offered(Credential)
-    /// There is no users file, but the old server has logins. So the first line may be the bridge's own login there.
-    case optional(BridgeConfiguration.Login)
     case checking(ReplyStyle)
     /// The credential is nil without a users file.
     case done(Credential?)
@@ -17,14 +15,14 @@ enum ClientLogin {
         if let users = configuration.users {
             self = users.fallback.map { .offered($0) } ?? .needed(since: now)
         } else {
-            self = configuration.logins[.old].map { .optional($0) } ?? .done(nil)
+            self = configuration.takesLogins ? .needed(since: now) : .done(nil)
         }
     }
 
     var rights: Rights {
         switch self {
         case .offered(let credential), .done(let credential?): credential.user.rights
-        case .done(nil), .optional: .all
+        case .done(nil): .all
         case .needed, .checking: []
         }
     }
@@ -32,16 +30,20 @@ enum ClientLogin {
     func isRevoked(by users: Users) -> Bool {
         switch self {
         case .offered(let credential), .done(let credential?): !users.admits(credential)
-        case .done(nil), .optional, .needed, .checking: false
+        case .done(nil), .needed, .checking: false
         }
     }
 
     /// The user and password in a text `set`; nil if it is an ordinary request of the user `default`.
-    func credentials(key: Bytes, value: Bytes, users: Users?) -> (name: String, password: [UInt8])? {
-        if case .optional(let own) = self {
-            if own.matches(key.text, Array(value)) { return (own.name, Array(value)) }
+    func credentials(
+        key: Bytes,
+        value: Bytes,
+        _ configuration: BridgeConfiguration
+    ) -> (name: String, password: [UInt8])? {
+        let users = configuration.users
+        if users == nil, let own = configuration.logins[.old], !own.matches(key.text, Array(value)) {
             let start = Array("\(own.name) ".utf8)
-            return value.starts(with: start) ? (own.name, Array(value[start.count...])) : nil
+            if value.starts(with: start) { return (own.name, Array(value[start.count...])) }
         }
         if let space = value.firstIndex(of: 0x20), let user = users?[value.part(from: 0, count: space).text] {
             return (user.name, Array(value[(space + 1)...]))

@@ -270,7 +270,7 @@ final class Session {
             let (name, password) = login.credentials(
                 key: Bytes(rebasing: bytes[key]),
                 value: Bytes(rebasing: bytes[value]),
-                users: context.configuration.users
+                context.configuration
             )
         {
             check(name, password, ReplyStyle())
@@ -279,9 +279,6 @@ final class Session {
         switch (login, line) {
         case (.offered(let credential), _):
             login = .done(credential)
-            return nil
-        case (.optional, _):
-            login = .done(nil)
             return nil
         case (_, .version(let count)):
             reply { ResponseWriter.status(.version, to: &$0) }
