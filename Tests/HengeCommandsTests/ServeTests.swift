@@ -59,6 +59,7 @@ import Testing
         "client.listen-tls": "10.0.0.7 --tls-certificate c.pem --tls-key k.pem", "client.tls-certificate": "c.pem",
         "client.tls-key": "k.pem", "client.tls-client-ca": "ca.pem", "client.tls-minimum": "1.3",
         "client.unix-socket": "/run/henge.sock", "client.unix-mode": "0770", "client.users-file": "/etc/users",
+        "client.unix-group": "www-data",
         "client.idle-timeout": "5m", "client.read-timeout": "150ms", "client.write-timeout": "150ms",
         "cluster.name": "prod", "cluster.key-file": "/etc/key", "cluster.gateways-file": "/etc/gateways",
         "cluster.max-gateway-links": "9",

@@ -23,6 +23,7 @@ import time
 import tomllib
 from collections.abc import Sequence
 
+import skips
 import support
 from harness import nodes, ports
 from support import ClusterTest
@@ -75,9 +76,9 @@ class Directories(ClusterTest):
         self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-setup-")))
         self.source, self.host = self.top / "henge-cluster", self.top / "host"
 
-    def henge(self, *arguments: object, code: int = 0) -> str:
+    def henge(self, *arguments: object, code: int = 0, program: object = None) -> str:
         """All that it prints. No mode may depend on the umask."""
-        command = [*self.launcher, support.henge, *map(str, arguments)]
+        command = [*self.launcher, program or support.henge, *map(str, arguments)]
         done = subprocess.run(command, input="", capture_output=True, text=True, timeout=180, umask=0, cwd=self.top)
         self.assertEqual(done.returncode, code, f"{arguments}: {done.stdout}{done.stderr}")
         return done.stdout + done.stderr
@@ -138,7 +139,8 @@ class InitTest(Directories):
             self.assertNotIn(text, (self.source / "node.bundle").read_bytes())
         for name, other in (("shop", "blog"), ("blog", "shop")):
             bundle = self.source / f"{name}.bundle"
-            self.assertEqual(set(members(bundle)), {"gateway.toml", "gateway.key", "ca.pem"} | DESCRIPTION)
+            self.assertEqual(set(members(bundle)), {"gateway.toml", "gateway.key", "users", "ca.pem"} | DESCRIPTION)
+            self.assertEqual(re.findall(rb"(?m)^\w+", members(bundle)["users"]), [name.encode()])
             for text in (*nowhere, secret("cluster.key"), secret(f"apps/{other}/gateway.key"), b"PRIVATE KEY"):
                 self.assertNotIn(text, bundle.read_bytes())
             self.assertNotIn(other.encode(), members(bundle)["gateway.toml"] + members(bundle)["bundle.json"])
@@ -291,7 +293,9 @@ class InstallTest(Directories):
         node, gateway = (tomllib.loads((self.host / f"{name}.toml").read_text()) for name in ("henge", "gateway-shop"))
         self.assertEqual((node["name"], node["cluster"]["name"]), ("127.0.0.1", gateway["cluster"]["name"]))
         self.assertEqual(node["client"]["users-file"], str(self.host / "users"))
-        for path in [self.host, *self.host.iterdir()]:
+        self.assertEqual(gateway["client"]["listen"][-1], f"shop={self.host}/shop.client.sock")
+        self.assertEqual(self.host.stat().st_mode & 0o777, 0o710, "the socket's group can enter, but not list it")
+        for path in self.host.iterdir():
             self.assertEqual(path.stat().st_mode & 0o077, 0o044 if path.name.endswith("ca.pem") else 0, path)
         (self.host / "cluster.key").chmod(0o644)
         (self.host / "tokens").unlink()
@@ -304,6 +308,18 @@ class InstallTest(Directories):
         )
         self.install("node.bundle")
         self.assertEqual((self.host / "cluster.key").stat().st_mode & 0o777, 0o600)
+
+    def test_a_directory_with_other_files_stays_closed_and_a_wrong_group_changes_nothing(self) -> None:
+        self.init("--app", "shop")
+        self.host.mkdir(0o700)
+        (self.host / "notes").touch()
+        (self.host / "notes").chmod(0o644)
+        with self.unchanged(self.top):
+            for bundle, group, words in (("shop", "no such\x1b", "no group"), ("shop", "", "no group"), ("node", "0", "nodes'")):
+                said = self.install(f"{bundle}.bundle", "--socket-group", group, code=2)
+                self.assertRegex(said, rf"\Ahenge: --socket-group[^\n\x1b]+{words}[^\n\x1b]+\n\Z")
+        self.install("shop.bundle")
+        self.assertEqual(self.host.stat().st_mode & 0o777, 0o700)
 
     def test_no_revocation_is_undone_without_consent(self) -> None:
         self.init("--app", "shop")
@@ -385,6 +401,7 @@ class InstallTest(Directories):
             packed({"README": b"another archive"}),
             packed(without_users),
             packed({**files, "node.toml": b""}),
+            packed({**shop, "gateway.toml": re.sub(rb"users-file.*", b"", shop["gateway.toml"])}),
             packed({**shop, "gateway.toml": re.sub(rb"gateway-key-file.*", b"", shop["gateway.toml"])}),
             *(packed({**files, name: b"x"}) for name in ("../outside", f"{self.top}/outside", "a/b", "\x1b[2J")),
             *(packed({**files, name: b"junk"}) for name in sorted(NODE_FILES)),
@@ -407,7 +424,9 @@ class InstallTest(Directories):
         self.assertEqual((self.host / "users").read_bytes(), files["users"])
 
 
-class RunningTest(Directories):
+class Running(Directories):
+    """Helpers for the processes that `henge setup` starts."""
+
     def setUp(self) -> None:
         super().setUp()
         self.addCleanup(self.stop_all)
@@ -434,6 +453,47 @@ class RunningTest(Directories):
             talk.socket = context.wrap_socket(talk.socket, server_hostname=host)
         return talk
 
+    def local(self, application: str) -> Talk:
+        talk = Talk(str(self.top / f"web/{application}.client.sock"))
+        self.addCleanup(talk.close)
+        return talk
+
+
+class RunningTest(Running):
+    def may_connect(self, application: str, group: int) -> bool:
+        """As another user than this one."""
+        command = ["setpriv", "--reuid=61001", f"--regid={group}", "--clear-groups", "/usr/bin/python3", "-c"]
+        command += ["import socket, sys; socket.socket(socket.AF_UNIX).connect(sys.argv[1])"]
+        done = subprocess.run([*command, self.top / f"web/{application}.client.sock"], capture_output=True, text=True)
+        self.assertRegex(done.stderr, r"\A\Z|PermissionError")
+        return done.returncode == 0
+
+    def test_a_gateway_needs_the_password_or_the_group_of_its_socket(self) -> None:
+        if os.geteuid() != 0:
+            raise skips.forced("only root can act as other users")
+        self.top.chmod(0o711)
+        printed = applications(self.init("--app", "shop", "--app", "blog", "--port", str(self.port)))
+        self.set_up("node", "n1")
+        said = self.set_up("shop", "web")
+        self.assertRegex(said, rf"socket +{self.top}/web/shop.client.sock .*group root")
+        self.assertRegex(said, rf"server +127.0.0.1:{self.port + 10} .*user shop, with the password")
+        local = self.local("shop")
+        self.assertEqual(local.set("card", "private"), "STORED")
+        remote = self.talk("127.0.0.1", 10)
+        self.assertIn("CLIENT_ERROR", remote.ask("get card"))
+        self.assertIn("CLIENT_ERROR", remote.log_in("blog", printed["blog"]["password"]))
+        self.assertEqual(remote.log_in("shop", printed["shop"]["password"]), "STORED")
+        self.assertEqual(remote.get("card"), "private")
+
+        def groups_of(application: str) -> list[int]:
+            return [group for group in (0, 61002, 61003) if self.may_connect(application, group)]
+
+        self.set_up("blog", "web", "--socket-group", "61002")
+        self.assertEqual((groups_of("shop"), groups_of("blog")), ([0], [61002]))
+        self.set_up("shop", "web", "--socket-group", "61003")
+        self.assertIn("up to date", self.set_up("shop", "web"))
+        self.assertEqual((groups_of("shop"), local.get("card")), ([61003], "private"))
+
     def test_nodes_and_gateways_are_started_reloaded_and_revoked(self) -> None:
         said = self.init("127.0.0.2", "--app", "shop", "--port", str(self.port))
         self.assertIn("pass --node", self.set_up("node", "n1", code=2))
@@ -445,7 +505,7 @@ class RunningTest(Directories):
         )
         self.assertIn("the node serves", self.set_up("node", "n2", "--node", "127.0.0.2"))
         self.assertIn(f"serves at {applications(said)['shop']['gateway']}", self.set_up("shop", "web"))
-        shop, direct = self.talk("127.0.0.1", 10), self.talk("127.0.0.2", 3, is_secured=True)
+        shop, direct = self.local("shop"), self.talk("127.0.0.2", 3, is_secured=True)
         self.assertEqual(shop.set("key", "value"), "STORED")
         self.assertEqual(direct.log_in("shop", applications(said)["shop"]["password"]), "STORED")
         self.assertEqual(direct.get("key"), "value")
@@ -456,7 +516,7 @@ class RunningTest(Directories):
         for directory in ("n1", "n2"):
             self.assertNotIn("start", self.set_up("node", directory))
         self.set_up("blog", "web")
-        blog = self.talk("127.0.0.1", 12)
+        blog = self.local("blog")
         self.assertEqual((blog.get("key"), blog.ask("flush_all"), direct.get("key")), (None, "OK", "value"))
         renewed = self.talk("127.0.0.2", 3, is_secured=True)
         self.assertNotEqual(renewed.socket.getpeercert(True), direct.socket.getpeercert(True))

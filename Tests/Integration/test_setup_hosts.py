@@ -72,8 +72,9 @@ class HostsTest(ClusterTest):
         return pathlib.Path(done.stdout.strip())
 
     def start_application(self, machine: Machine, name: str, said: str) -> subprocess.Popen[str]:
-        """It knows only what `henge init` has printed, and the installed CA certificate."""
+        """It knows only what `henge init` has printed, the installed CA certificate and its socket."""
         found = applications(said)[name]
+        found["gateway"] = f"unix:/run/henge-clients/{name}/{found['socket']}"
         shutil.copy(TOP / "Tests/Integration/clients/application.py", machine.root / "srv")
         command = [BOOT, "run", machine.directory, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
         command += ["/usr/bin/python3", "/srv/application.py", f"/etc/henge/{name}-ca.pem"]
@@ -123,6 +124,17 @@ class HostsTest(ClusterTest):
         for output in self.on_all(caches[:3], set_up_node):
             self.assertIn("the node serves", output)
         deliver("shop", web)
+        # As sudo does for the user who runs the application.
+        set_up_shop = f"export SUDO_GID=65534\n{set_up_shop}"
+        self.shell(web, set_up_shop)
+        socket_file = "/run/henge-clients/shop/shop.client.sock"
+        self.assertEqual(web.said("stat", "-c", "%U %g %a", socket_file), "henge 65534 660")
+        self.assertIn("admin sockets", self.shell(web, "henge setup shop.bundle --socket-group henge", code=2))
+        self.shell(web, "henge setup shop.bundle --socket-group 61002")
+        self.assertEqual(web.said("stat", "-c", "%g", socket_file), "61002")
+        # As at a boot.
+        self.shell(web, "henge setup shop.bundle --socket-group 65534; systemctl stop henge-gateway@shop")
+        self.shell(web, "rm -r /run/henge-clients; systemd-tmpfiles --create --prefix /run/henge-clients")
         self.shell(web, set_up_shop)
         for machine, file in ((caches[0], "cluster.key"), (caches[0], "node.pem"), (web, "gateway-shop.key")):
             self.assertEqual(machine.said("stat", "-c", "%U %G %a", f"/etc/henge/{file}"), "root henge 640")
@@ -170,7 +182,7 @@ class HostsTest(ClusterTest):
         self.shell(caches[0], f"{set_up_shop}henge status")
         self.shell(web, "apt-get purge -y henge")
         self.assertEqual(web.said("systemctl", "list-units", "--no-legend", "--state=active", "henge*.service"), "")
-        self.assertEqual(web.said("find", "/etc/systemd/system", "-name", "henge*"), "")
+        self.assertEqual(web.said("find", "/etc/systemd/system", "/etc/tmpfiles.d", "-name", "henge*"), "")
 
     @support.long
     def test_an_ordinary_user_runs_a_cluster_in_directories(self) -> None:

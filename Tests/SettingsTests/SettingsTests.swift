@@ -51,6 +51,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("client.tls-certificate", "c.pem", "\"c.pem\""), ("client.tls-key", "k.pem", "\"k.pem\""),
     ("client.tls-client-ca", "ca.pem", "\"ca.pem\""), ("client.tls-minimum", "1.3", "\"1.3\""),
     ("client.unix-socket", "/run/henge.sock", "\"/run/henge.sock\""), ("client.unix-mode", "0770", "\"0770\""),
+    ("client.unix-group", "www-data", "\"www-data\""),
     ("client.users-file", "/etc/henge/users", "\"/etc/henge/users\""),
     ("store.memory", "1GiB", "\"1GiB\""), ("store.max-item-size", "2M", "\"2M\""),
     ("store.buffer-memory", "32M", "\"32M\""), ("cluster.rebalance-rate", "50M", "\"50M\""),

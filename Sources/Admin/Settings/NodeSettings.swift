@@ -40,6 +40,8 @@ package struct NodeSettings: Hashable, Sendable {
     /// needs write permission.
     package var unixSocket: String?
     package var unixMode = 0o700
+    /// The group of all client sockets; see `SocketGroup`. Nil: the one that a new file gets.
+    package var unixGroup: String?
 
     /// The file of client users, the same on all nodes. Nil: no login is required.
     package var usersFile: String?

@@ -247,7 +247,7 @@ package enum SettingValue: Hashable, Sendable {
         defaultPort: UInt16
     ) throws(SettingsError) -> (plain: [HostAndPort], tenants: [TenantListener]) {
         var (plain, tenants): ([String], [TenantListener]) = ([], [])
-        for part in try asList().reversed().prefix(while: { $0.lowercased() != "none" }).reversed() {
+        for part in try listenerParts().reversed().prefix(while: { $0.lowercased() != "none" }).reversed() {
             if let listener = try TenantListener(part, isSecured: isSecured, defaultPort: defaultPort) {
                 if !tenants.contains(listener) { tenants.append(listener) }
             } else {
@@ -259,6 +259,18 @@ package enum SettingValue: Hashable, Sendable {
         }
         let limit = NodeSettings.listenersMax
         return (try Self.places(plain, defaultPort: defaultPort, atMost: limit, areListeners: true), tenants)
+    }
+
+    /// As `asList`, but in an array, an element such as `shop=/my files/shop.sock` is one socket.
+    private func listenerParts() throws(SettingsError) -> [String] {
+        guard case .list(let elements) = self else { return try asList() }
+        var all: [String] = []
+        for element in elements {
+            let parts = try SettingValue.text(element).asList()
+            let isSocket = element.hasSuffix(".sock") && parts.first?.contains("=/") == true
+            all += isSocket && parts.last?.contains("=") == false ? [element] : parts
+        }
+        return all
     }
 
     private static func places(

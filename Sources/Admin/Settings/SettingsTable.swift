@@ -180,6 +180,17 @@ package enum SettingsTable {
             help: "file permissions of --unix-socket, in octal; clients need write permission to connect"
         ),
         Setting(
+            "client.unix-group",
+            "--unix-group",
+            .optionalText(\.unixGroup, "GROUP"),
+            group: .clients,
+            roles: [.node, .gateway],
+            help: """
+                name or number of the group of --unix-socket and the tenants' sockets; the process must be a member, \
+                so under the systemd units, use a setgid directory instead
+                """
+        ),
+        Setting(
             "client.users-file",
             "--users-file",
             .file(\.usersFile),

@@ -4,7 +4,7 @@ import Glibc
 package import HengeCommands
 package import NodeRuntime
 package import Reactor
-import Settings
+package import Settings
 import Synchronization
 
 /// Binds the sockets of a node, or takes those that the previous process had at the same places.
@@ -83,10 +83,16 @@ package final class Listeners: ClientListenerSource {
     /// Sockets that nobody has asked for yet, and those that were handed out; by name.
     private let sockets: Mutex<(unused: [String: Int32], used: [String: Int32])>
     private let clientBacklog: Int32
+    private let clientGroup: SocketGroup?
 
     /// Closes the inherited sockets that are not wanted any more.
-    package init(inherited: [String: Int32], wanted: [ListenAddress], clientBacklog: Int) {
-        self.clientBacklog = Int32(clientBacklog)
+    package init(
+        inherited: [String: Int32],
+        wanted: [ListenAddress],
+        clientBacklog: Int,
+        clientGroup: SocketGroup? = nil
+    ) {
+        (self.clientBacklog, self.clientGroup) = (Int32(clientBacklog), clientGroup)
         let names = Set(wanted.map(\.name))
         for (name, descriptor) in inherited where !names.contains(name) { Self.close(descriptor, named: name) }
         sockets = Mutex((inherited.filter { names.contains($0.key) }, [:]))
@@ -168,10 +174,15 @@ package final class Listeners: ClientListenerSource {
         case .open(let endpoint, _), .secured(let endpoint, _):
             return ClientListener(descriptor: try listen(on: endpoint))
         case .local(let path, let mode, _):
-            let inherited = take(ListenAddress(place)).map { LocalListener(inherited: $0, path: path, mode: mode) }
-            let listener = if let inherited { inherited } else { try LocalListener(path: path, mode: mode) }
-            _ = use(listener.descriptor, at: ListenAddress(place))
-            return ClientListener(listener)
+            // A new file gets its group before its mode.
+            let inherited = take(ListenAddress(place))
+            let descriptor =
+                if let inherited { inherited } else { try LocalListener(path: path, mode: 0o600).descriptor }
+            _ = use(descriptor, at: ListenAddress(place))
+            if let clientGroup, lchown(path, .max, clientGroup.id) != 0, errno != ENOENT {
+                throw .last(.other("give \(path) to the group \(clientGroup)"))
+            }
+            return ClientListener(LocalListener(inherited: descriptor, path: path, mode: mode))
         }
     }
 

@@ -1,9 +1,22 @@
 import Accounts
 import ClusterCore
 import NodeRuntime
+import Settings
 
-/// Finds the client ports that other hosts can use without a login.
+/// Finds the client ports that other hosts, or other users of a gateway's host, can use without a login.
 enum OpenPorts {
+    /// The loopback ports at which a gateway lends its key to every local user. `henge init` wrote them up to release 0.6.
+    static func warnings(ofGateway settings: NodeSettings) -> [String] {
+        guard settings.isGateway, settings.gatewayKeyFile != nil else { return [] }
+        return settings.tenantListeners.compactMap { listener in
+            guard case .open(let place) = listener.place, NodeSettings.isLoopback(place) else { return nil }
+            return """
+                every user of this host can use tenant \(listener.tenant) at client port \(place.port) without a login: \
+                unless you trust them all, replace it with a unix socket or a users file, as docs/gateway.md describes
+                """
+        }
+    }
+
     /// - Parameters:
     ///   - verifiesClients: whether TLS listeners have an authority for client certificates.
     ///   - tenants: the names of the tenants that have listeners.

@@ -104,6 +104,7 @@ package final class RunningSettings: Sendable {
             tenants: present.settings.tenantListeners.map(\.tenant)
         )
         var warnings = fileWarnings + present.keyFile.warnings(keyRing: keyRing) + open
+        warnings += OpenPorts.warnings(ofGateway: present.settings)
         if let listenerAdvice { warnings.append(listenerAdvice) }
         if !warnings.isEmpty { report.warnings = warnings }
         return report

@@ -23,6 +23,8 @@ package struct StartPlan {
     package let configuration: RuntimeConfiguration
     /// Where the process listens.
     package let places: [Listeners.ListenAddress]
+    /// `client.unix-group`.
+    package let socketGroup: SocketGroup?
     /// Nil without a disk tier.
     package let diskFile: DiskFile?
 
@@ -62,6 +64,12 @@ package struct StartPlan {
         }
         diskFile = DiskFile(settings.disk, byteCount: configuration.disk?.fileBytes)
         try diskFile?.check(mayBeAnotherUser: mayBeAnotherUser)
+        do throws(SettingsError) {
+            socketGroup = try settings.unixGroup.map(SocketGroup.init(_:))
+            if !mayBeAnotherUser { try socketGroup?.requireMembership() }
+        } catch {
+            throw CommandError(.usage, "client.unix-group: \(error)")
+        }
         places = Listeners.places(settings, configuration)
         var names: Set<String> = []
         for place in places where !names.insert(place.name).inserted {

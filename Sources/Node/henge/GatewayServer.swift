@@ -50,7 +50,8 @@ enum GatewayServer {
         let listeners = Listeners(
             inherited: manifest?.sockets ?? [:],
             wanted: plan.places,
-            clientBacklog: settings.backlog
+            clientBacklog: settings.backlog,
+            clientGroup: plan.socketGroup
         )
         defer { listeners.closeUnused() }
         predecessor.consume(notifier: notifier, logger: logger)

@@ -57,7 +57,8 @@ enum Server {
         let listeners = Listeners(
             inherited: manifest?.sockets ?? ports.sockets,
             wanted: plan.places,
-            clientBacklog: settings.backlog
+            clientBacklog: settings.backlog,
+            clientGroup: plan.socketGroup
         )
         defer { listeners.closeUnused() }
         // From here on a failure loses the connections and the memory of a hot restart.

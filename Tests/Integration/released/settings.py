@@ -19,6 +19,7 @@ VALUES = dict(
     name=n7 data-dir=/srv/n7 workers=5 zone=r2 weight=2.125 witness=true client.listen=127.0.0.7,[::1]:99
     client.listen-tls=127.0.0.6 client.tls-certificate=/c.pem client.tls-key=/k.pem client.tls-client-ca=/ca.pem
     client.tls-minimum=TLSv1.3 client.unix-socket=/run/c.sock client.unix-mode=770 client.users-file=/users
+    client.unix-group=www-data
     client.max-connections=77 client.idle-timeout=5m client.read-timeout=150ms client.write-timeout=2s client.backlog=78
     client.listings=node client.disable-flush-all=true client.disable-watch=true cluster.name=prod cluster.key-file=/key
     cluster.gateways-file=/gateways cluster.max-gateway-links=9 cluster.gateway-key-file=/web.key cluster.gossip=tcp

@@ -32,7 +32,7 @@ struct SetupBundle {
 
         // The settings come last, so that they are installed after the files that they name.
         static let ofNodes: [File] = [.authority, .certificate, .clusterKey, .tokens, .users, .gateways, .nodeSettings]
-        static let ofApplications: [File] = [.authority, .gatewayKey, .gatewaySettings]
+        static let ofApplications: [File] = [.authority, .gatewayKey, .users, .gatewaySettings]
     }
 
     private static let format = 1
@@ -47,14 +47,18 @@ struct SetupBundle {
     ///
     /// - Parameter read: returns a file's text, and its name for errors.
     init(_ manifest: Manifest, read: (File) throws -> (name: String, text: String)) throws {
-        var (files, settings) = ([(file: File, text: String)](), NodeSettings.example)
-        for file in manifest.application == nil ? File.ofNodes : File.ofApplications {
+        let isGateway = manifest.application != nil
+        let (settingsName, settingsText) = try read(isGateway ? .gatewaySettings : .nodeSettings)
+        let settings = try SettingsText(settingsText).resolved(name: settingsName, isGateway: isGateway)
+        try Self.requireProtection(settings, name: settingsName)
+        var files: [(file: File, text: String)] = []
+        for file in isGateway ? File.ofApplications : File.ofNodes {
+            // The gateways of release 0.6 have no users.
+            if isGateway, file == .users, settings.usersFile != file.rawValue { continue }
             let (name, text) = try read(file)
             do {
                 switch file {
-                case .nodeSettings, .gatewaySettings:
-                    settings = try SettingsText(text).resolved(name: name, isGateway: file == .gatewaySettings)
-                    try Self.requireProtection(settings, name: name)
+                case .nodeSettings, .gatewaySettings: break
                 case .clusterKey, .gatewayKey: _ = try ClusterKeyText.read(name, text)
                 case .users: _ = try Users(text)
                 case .tokens: _ = try Tokens(text)
@@ -84,6 +88,8 @@ struct SetupBundle {
             )
         }
         if settings.isGateway {
+            let hasTenant = settings.usersFile != nil || !settings.tenantListeners.isEmpty
+            try require(hasTenant, "users-file", .users, under: "client")
             return try require(settings.gatewayKeyFile != nil, "gateway-key-file", .gatewayKey, under: "cluster")
         }
         let needsCertificates = settings.tlsClientAuthority != nil && settings.clientListen.isEmpty
@@ -129,6 +135,9 @@ struct SetupBundle {
             throw fault("'\(name)' does not belong in a bundle")
         }
     }
+
+    /// Whether `henge setup` adds a `ClientSocket`. Without users, the application is confined to a port of its tenant.
+    var hasSocket: Bool { settings.isGateway && files.contains { $0.file == .users } }
 
     /// `node.bundle` or `APPLICATION.bundle`.
     var fileName: String { Self.fileName(application: manifest.application) }

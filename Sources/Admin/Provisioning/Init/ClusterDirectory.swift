@@ -194,12 +194,23 @@ struct ClusterDirectory {
         )
         return try SetupBundle(manifest) { file in
             let name = Self.name(file, of: application)
+            if file == .users, let application { return ("\(path)/\(name)", try users(of: application)) }
             return ("\(path)/\(name)", try read(name))
         }
     }
 
+    /// The users file of an application's gateways: the nodes' users of its tenant, except one that needs no login.
+    private func users(of application: String) throws -> String {
+        let own = try lines(of: .users).filter { line in
+            let fields = AccessLine.fields(line)
+            return fields.dropFirst().first == application[...] && fields.first != Users.defaultName[...]
+        }
+        return "# The users of \(application), from the file 'users' in the directory of 'henge init'.\n"
+            + own.map { $0 + "\n" }.joined()
+    }
+
     private static func name(_ file: File, of application: String?) -> String {
-        guard let application, file != .authority else { return file.rawValue }
+        guard let application, file != .authority, file != .users else { return file.rawValue }
         return "apps/\(application)/\(file.rawValue)"
     }
 

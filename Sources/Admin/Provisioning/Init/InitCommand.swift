@@ -130,13 +130,20 @@ struct InitCommand: ContextCommand {
         let servers = nodes.map { HostAndPort(host: $0, port: port).description }.joined(separator: ",")
         for (bundle, _) in bundles {
             guard let name = bundle.manifest.application else { continue }
+            let login =
+                bundle.settings.tenantListeners.allSatisfy { $0.path != nil } ? "with the password" : "without a login"
             lines += [
                 "", "application  \(name)",
                 "  servers    \(servers)\(settings.tlsListen.isEmpty ? "" : " (TLS)")",
                 "  user       \(name)",
                 "  password   \(try cluster.password(of: name))",
-                "  gateway    \(bundle.settings.clientText) (on its own hosts, without a login)",
+                "  gateway    \(bundle.settings.clientText) (on its own hosts, \(login))",
             ]
+            if bundle.hasSocket {
+                lines.append(
+                    "  socket     \(ClientSocket.fileName(of: name)) (without a login; 'henge setup' prints its path)"
+                )
+            }
         }
         if bundles.count == 1 { lines += ["", "No client can log in until you add an application with --app NAME."] }
         lines += [

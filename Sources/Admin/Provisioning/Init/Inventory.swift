@@ -66,7 +66,9 @@ struct Inventory: Codable, Equatable {
             # Settings of the gateways of \(application). 'henge config sample' explains every setting.
 
             [client]
-            listen = ["\(application)=\(port + offset)"]
+            # 'henge setup' adds the unix socket \(ClientSocket.fileName(of: application)), which needs no login.
+            listen = \(SettingsText.list([address("127.0.0.1", offset)]))
+            users-file = "\(SetupBundle.File.users.rawValue)"
 
             [cluster]
             name = "\(name)"

@@ -12,6 +12,8 @@ struct Installation {
         var node: String?
         /// The SHA-256 of each file as it was written, by its name in the bundle.
         var files: [String: String]
+        /// The group of a gateway's `ClientSocket`.
+        var socketGroup: UInt32?
 
         static func read(_ instance: Instance) throws -> Record? {
             try Files.decoded(instance.recordPath, remedy: "remove it, and 'henge setup' asks about each file")
@@ -45,16 +47,24 @@ struct Installation {
         var backupPath: String { path + ".replaced" }
     }
 
+    let socket: ClientSocket?
     private let instance: Instance
     private let previous: Record?
     private var record: Record
     private(set) var steps: [Step] = []
 
     /// Throws if the machine has this node or gateway for another cluster.
-    init(_ bundle: SetupBundle, into instance: Instance, previous: Record?, node: LocalNode?) throws {
+    init(
+        _ bundle: SetupBundle,
+        into instance: Instance,
+        previous: Record?,
+        node: LocalNode?,
+        socket: ClientSocket?
+    ) throws {
         let manifest = bundle.manifest
-        (self.instance, self.previous) = (instance, previous)
+        (self.instance, self.previous, self.socket) = (instance, previous, socket)
         record = Record(cluster: manifest.cluster, revision: manifest.revision, node: node?.host, files: [:])
+        record.socketGroup = socket?.group.id
         if let previous, previous.cluster != manifest.cluster {
             throw CommandError(
                 .refused,
@@ -67,8 +77,9 @@ struct Installation {
         }
         for (file, text) in bundle.files {
             let path = instance.path(of: file)
+            let isSettings = path == instance.settingsPath
             let content = Array(
-                (path == instance.settingsPath ? instance.localized(text, of: bundle, node: node) : text).utf8
+                (isSettings ? instance.localized(text, of: bundle, node: node, socket: socket) : text).utf8
             )
             // Applications verify the nodes with the CA's certificate.
             let access = file == .authority ? Files.Access(mode: 0o644) : instance.secret

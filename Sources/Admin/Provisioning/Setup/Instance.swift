@@ -5,7 +5,8 @@ import Settings
 
 /// The places of a node, or of one application's gateway, on this machine.
 struct Instance {
-    private static let serviceGroup = "henge"
+    /// The user and the group of the package's units.
+    static let serviceAccount = "henge"
 
     /// Nil for a node.
     let application: String?
@@ -33,10 +34,10 @@ struct Instance {
         guard geteuid() == 0 else {
             throw CommandError(.refused, "only root can install into /etc/henge: use sudo, or pass --directory DIR")
         }
-        guard let group = getgrnam(Self.serviceGroup) else {
+        guard let group = getgrnam(Self.serviceAccount) else {
             throw CommandError(
                 .usage,
-                "there is no group \(Self.serviceGroup): install the henge package first, or pass --directory DIR"
+                "there is no group \(Self.serviceAccount): install the henge package first, or pass --directory DIR"
             )
         }
         secret = Files.Access(mode: 0o640, group: group.pointee.gr_gid)
@@ -53,6 +54,7 @@ struct Instance {
         switch (file, application) {
         case (.nodeSettings, _), (.gatewaySettings, _): settingsPath
         case (.gatewayKey, _): "\(directory)/\(name).key"
+        case (.users, _?): "\(directory)/\(name).users"
         case (.authority, let application?): "\(directory)/\(application)-ca.pem"
         default: "\(directory)/\(file.rawValue)"
         }
@@ -67,7 +69,7 @@ struct Instance {
     }
 
     /// A bundle's settings file, with the paths and the name that it has on this machine.
-    func localized(_ text: String, of bundle: SetupBundle, node: LocalNode?) -> String {
+    func localized(_ text: String, of bundle: SetupBundle, node: LocalNode?, socket: ClientSocket?) -> String {
         var settings = SettingsText(text)
         let given = bundle.settings
         func set(_ key: String, _ value: String) { settings.set(key, to: SettingsText.quoted(value)) }
@@ -76,6 +78,7 @@ struct Instance {
         }
         if !isPackaged, application == nil { set("data-dir", "\(directory)/data") }
         if !isPackaged, application != nil { set("admin.socket", "\(directory)/\(name).sock") }
+        socket?.add(to: &settings, given: given)
         guard let node else { return settings.text }
         set("name", node.name)
         // Nodes on loopback can share a machine, because each listens on its own address only.

@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterCore
 import HengeCommands
 import Settings
 
@@ -10,6 +11,9 @@ struct SetupCommand: ContextCommand {
         discussion: """
             Installs the files in /etc/henge, enables the package's unit, and waits until the node or gateway serves. A \
             running one is reloaded, and restarted in place if a setting needs that. The command can be repeated.
+
+            An application's gateway gets the unix socket APP.client.sock for the members of one group, and a TCP port \
+            that needs the application's password. The command prints both addresses.
 
             It asks before it replaces a file that it did not write, that has changed since, or that is from a newer \
             bundle. Without a terminal it refuses instead (exit code 4), unless you pass --yes or --keep. A damaged \
@@ -33,6 +37,12 @@ struct SetupCommand: ContextCommand {
             valueName: "HOST"
         )
     ) var node: String?
+    @Option(
+        help: ArgumentHelp(
+            "the group that may use the gateway's socket; by default that of the last run, or else your own, also with sudo",
+            valueName: "GROUP"
+        )
+    ) var socketGroup: String?
     @Flag(help: "print what would be done, and change nothing") var dryRun = false
     @Flag(name: .shortAndLong, help: "replace changed files without asking; a copy stays as 'FILE.replaced'") var yes =
         false
@@ -58,6 +68,7 @@ struct SetupCommand: ContextCommand {
             _ = try plan(bundle, instance, seconds: seconds, context)
             try Files.makeDirectory(instance.directory, mode: instance.isPackaged ? 0o755 : 0o700)
         }
+        var advice: [String] = []
         let started: (Activation, wasRunning: Bool, hasNewKey: Bool)? = try Files.locking(instance.directory) {
             var (installation, activation) = try plan(bundle, instance, seconds: seconds, context)
             func say(_ line: String?) { if let line { context.output(PlainText.safe(line) + "\n") } }
@@ -70,12 +81,46 @@ struct SetupCommand: ContextCommand {
                 return nil
             }
             try installation.carryOut { say(line(for: $0)) }
+            if let warning = try installation.socket?.prepare(environment: context.environment) {
+                context.remark("warning: \(warning)")
+            }
+            advice = try Self.advice(for: instance, installation, context)
             return try activation.map { ($0, try $0.start(), installation.changes(.clusterKey)) }
         }
-        guard let (activation, wasRunning, hasNewKey) = started else { return .done }
-        if wasRunning { try await activation.reload(hasNewKey: hasNewKey) }
-        if !detach { try await activation.waitUntilServing() }
+        if let (activation, wasRunning, hasNewKey) = started {
+            if wasRunning { try await activation.reload(hasNewKey: hasNewKey) }
+            if !detach { try await activation.waitUntilServing() }
+        }
+        context.output(advice.map { PlainText.safe($0) + "\n" }.joined())
         return .done
+    }
+
+    /// What an application's library needs to use its gateway.
+    private static func advice(
+        for instance: Instance,
+        _ installation: Installation,
+        _ context: CommandContext
+    ) throws -> [String] {
+        guard let application = instance.application else { return [] }
+        let settings = try installation.settings(on: context.host)
+        var lines = ["\(application) connects to one of:"]
+        for listener in settings.tenantListeners where listener.tenant == application {
+            if let socket = installation.socket, listener.path == socket.path {
+                lines.append(
+                    "  socket  \(socket.path) (without a login, for the group \(socket.group); --socket-group changes it)"
+                )
+            } else if case .open(let place) = listener.place {
+                lines.append(
+                    "  server  \(place) (without a login, so every user of this host can; see docs/gateway.md)"
+                )
+            }
+        }
+        if settings.usersFile != nil {
+            lines += settings.clientListen.map {
+                "  server  \($0) (as the user \(application), with the password that 'henge init' prints)"
+            }
+        }
+        return lines.count > 1 ? lines : []
     }
 
     /// Makes all checks and decisions. There is no activation with `--no-start`.
@@ -88,7 +133,14 @@ struct SetupCommand: ContextCommand {
         let previous = try Installation.Record.read(instance)
         let isForeign = previous.map { $0.cluster != bundle.manifest.cluster } ?? false
         let local = isForeign ? nil : try localNode(of: bundle, previous: previous?.node, context)
-        var installation = try Installation(bundle, into: instance, previous: previous, node: local)
+        let socket = try ClientSocket(
+            bundle,
+            instance,
+            given: socketGroup,
+            previous: previous?.socketGroup,
+            environment: context.environment
+        )
+        var installation = try Installation(bundle, into: instance, previous: previous, node: local, socket: socket)
         try installation.requireOwnData(installation.settings(on: context.host))
         try decide(&installation, context)
         let settings = try installation.settings(on: context.host)

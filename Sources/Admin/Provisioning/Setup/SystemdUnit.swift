@@ -6,6 +6,8 @@ struct SystemdUnit: Supervisor {
     /// Longer than the units' `TimeoutStartSec`.
     private static let commandMilliseconds: UInt64 = 120_000
 
+    static var isSystemdRunning: Bool { Files.exists("/run/systemd/system") }
+
     let name: String
     private let environment: [String: String]
 
@@ -13,7 +15,7 @@ struct SystemdUnit: Supervisor {
     init(_ instance: Instance, environment: [String: String]) throws {
         name = instance.application.map { "henge-gateway@\($0).service" } ?? "henge.service"
         self.environment = environment
-        guard Files.exists("/run/systemd/system") else {
+        guard Self.isSystemdRunning else {
             throw CommandError(.usage, "systemd does not run here: pass --directory DIR, or --no-start")
         }
         let state = try property("LoadState")

@@ -42,7 +42,7 @@ package struct TenantListener: Hashable, Sendable {
         place = isSecured ? .secured(address) : .open(address)
     }
 
-    var isSecured: Bool { if case .secured = place { true } else { false } }
+    package var isSecured: Bool { if case .secured = place { true } else { false } }
 
     /// Nil for a unix socket.
     var address: HostAndPort? {
