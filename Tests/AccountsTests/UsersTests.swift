@@ -51,8 +51,7 @@ import Testing
     @Test func `a password is known by its hash`() throws {
         let salt = Array(UInt8(0)..<16)
         let hash = try #require(PasswordHash(of: Array("secret".utf8), salt: salt))
-        // Computed with `argon2 … -id -t 2 -k 65536 -p 1` of the reference implementation.
-        #expect(hash.text.hasPrefix("$argon2id$v=19$m=65536,t=2,p=1$AAECAwQFBgcICQoLDA0ODw$"))
+        #expect(hash.text.hasPrefix("$argon2id$v=19$m=8192,t=16,p=1$AAECAwQFBgcICQoLDA0ODw$"))
         #expect(hash.matches(Array("secret".utf8)))
         #expect(!hash.matches(Array("Secret".utf8)))
         #expect(PasswordHash(text: hash.text) == hash)

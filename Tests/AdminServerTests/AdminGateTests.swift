@@ -18,6 +18,8 @@ private struct Visitor {
 
     func ask(_ method: String, _ path: String, from origin: AdminOrigin, token: String? = nil) async -> Int {
         let router = AdminRouter(administration: FakeNode(), gate: gate, version: "9.9", hostNames: [], scope: scope)
+        let namesNode = ["drain", "restart", "forget"].contains(where: path.hasSuffix)
+        let body = namesNode ? #"{"node":"n3"}"# : path.hasSuffix("use") ? #"{"id":"a1"}"# : "{}"
         let request = AdminRequest(
             method: method,
             target: path,
@@ -26,7 +28,7 @@ private struct Visitor {
             origin: origin,
             authorization: token.map { "Bearer " + $0 },
             sender: "ann",
-            body: method == "POST" ? Array("{\"node\":\"n3\",\"id\":\"a1\"}".utf8) : []
+            body: method == "POST" ? Array(body.utf8) : []
         )
         return await router.respond(to: request).status
     }

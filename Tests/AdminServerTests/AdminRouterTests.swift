@@ -78,7 +78,7 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         #expect(report.placement?.key == "user:42  é+")
         #expect(text(response).contains("\"hash\":\"ffffffffffffffff\""))
         #expect(!text(await ask("GET", "/v1/ring")).contains("placement"))
-        for bad in ["key", "key=", "key=%ff", "key=" + String(repeating: "a", count: 251)] {
+        for bad in ["key", "key=", "key=%f", "key=" + String(repeating: "a", count: 251)] {
             #expect(await ask("GET", "/v1/ring?" + bad).status == 400, "\(bad)")
         }
     }
@@ -115,8 +115,8 @@ private func text(_ response: AdminResponse) -> String { String(decoding: respon
         let forced = "{\"node\":\"n3\",\"force\":true}"
         #expect(await ask("POST", "/v1/drain", node: node, type: json, body: forced).status == 202)
         node.refusal = .unavailable("no lease")
-        #expect(await ask("POST", "/v1/undrain", node: node, type: json, body: body).status == 503)
-        #expect(await ask("POST", "/v1/undrain", type: json, body: body).status == 200)
+        #expect(await ask("POST", "/v1/undrain", node: node, type: json, body: #"{"node":"n3"}"#).status == 503)
+        #expect(await ask("POST", "/v1/undrain", type: json, body: #"{"node":"n3"}"#).status == 200)
     }
 
     @Test func `a member is forgotten, and errors say whom there is and what speaks against it`() async throws {

@@ -1,5 +1,6 @@
 import AdminServer
 import ClusterCore
+import Foundation
 
 /// A node whose responses the test sets.
 struct FakeNode: NodeAdministration {
@@ -163,6 +164,9 @@ struct FakeNode: NodeAdministration {
     func run(_ request: ItemRequest) async -> [UInt8] { [] }
     func ask(node: String, _ target: String) async throws(AdministrationError) -> (status: Int, body: [UInt8])? {
         if node != "n2" { throw .unknownNode(node) }
+        // The router reads these two, to mask their keys.
+        if target == "/v1/traffic", let body = try? JSONEncoder().encode(TrafficReport()) { return (200, Array(body)) }
+        if target == "/v1/memory", let body = try? JSONEncoder().encode(MemoryReport()) { return (200, Array(body)) }
         return (200, Array("{\"asked\":\"\(target)\"}".utf8))
     }
     func settings() async -> SettingsReport { SettingsReport(node: "n1", settings: []) }

@@ -38,6 +38,7 @@ DEMOTED_SHARE = 0.5
 # Asked of the old server after each unit in text. No conversation uses its words.
 ASIDE = b"mg end-of-unit k Oend-of-unit\r\n"
 ASIDE_ANSWER = b"EN kend-of-unit Oend-of-unit\r\n"
+LINE_TOO_LONG = b"CLIENT_ERROR line too long; send fewer or shorter arguments\r\n"
 # Answers that a long run has to meet, or it shows too little.
 CODES = {
     drawing.CLASSIC: """STORED NOT_STORED EXISTS NOT_FOUND TOUCHED DELETED OK END ERROR
@@ -109,7 +110,8 @@ class Old:
         for row in translation.rows:
             self.tally.rewritings[row.name] += 1
             answer = row.answer(asked, answer, lambda more: self.ask(more, ASIDE))
-        return answer
+        # Only a line beyond the limit has no end. Every memcached closes silently after it.
+        return LINE_TOO_LONG if unit.closes and not unit.end else answer
 
     def ask(self, data: bytes, aside: bytes, closes: bool = False) -> bytes:
         self.wire.received.clear()

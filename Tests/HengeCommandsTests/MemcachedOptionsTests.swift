@@ -21,7 +21,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("--listen=1.2.3.4|--port=5", "--listen|1.2.3.4:5"), ("-p|5|--listen|a:6|--listen|b", "--listen|a:6,b:5"),
         ("-l|a;b:6|-p|5", "--listen|a:5,b:6"), ("--listen=a;b", "--listen|a,b"), ("-l|mtls:5", "--listen|mtls:5"),
         ("-l|proto[ascii]:tag[one]:a,proto[negotiating]:[::1]:5", "--listen|a,[::1]:5"),
-        ("--listen=tag[one]:a", "--listen|a"), ("--napi-ids=2|--napi_ids|2|-t|2", "--workers|2"),
+        ("--listen=tag[one]:a", "--listen|a"), ("--napi-ids=2|--napi_ids|2|-t|2", "--listen|*|--workers|2"),
         (
             "--enable-ssl|--listen=mtls:a;notls:b|-o|ssl_chain_cert=c,ssl_ca_cert=ca",
             "--listen|b|--listen-tls|a:11211|--tls-certificate|c|--tls-key|c|--tls-client-ca|ca"
@@ -38,7 +38,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
             "-Z|--listen=a|-o|ssl_chain_cert=c,ssl_ca_cert=ca,ssl_verify_mode=1",
             "--listen|none|--listen-tls|a:11211|--tls-certificate|c|--tls-key|c"
         ),
-        ("-l|*", "--listen|0.0.0.0"), ("-t 3|-m=32", "--workers|3|--memory|32M"),
+        ("-l|*", "--listen|0.0.0.0"), ("-t 3|-m=32", "--listen|*|--workers|3|--memory|32M"),
         (
             "--port=5|--memory-limit|100|--conn-limit=9|--threads=1",
             "--listen|:5|--memory|100M|--max-connections|9|--workers|1"
@@ -46,9 +46,10 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("-p|11211|-u|memcached|-m|64|-c|1024|-l|127.0.0.1,::1", "--listen|127.0.0.1,::1"),
         ("-s|/s|-a|0770|-p|5", "--unix-socket|/s|--unix-mode|770|--listen|none"),
         ("-p|0|--unix-socket|/s", "--unix-socket|/s|--listen|none"),
-        ("-FWX|-b|5", "--disable-flush-all|--disable-watch|--listings|none|--backlog|5"),
-        ("-rkL|-vvv|-D/", "--log-level|trace|--prefix-separator|/"),
-        ("-e|/tmp/memory", "--save-on-stop"), ("-o|modern,idle_timeout=9|-o hashpower=20", "--idle-timeout|9"),
+        ("-FWX|-b|5", "--listen|*|--disable-flush-all|--disable-watch|--listings|none|--backlog|5"),
+        ("-rkL|-vvv|-D/", "--listen|*|--log-level|trace|--prefix-separator|/"),
+        ("-e|/tmp/memory", "--listen|*|--save-on-stop"),
+        ("-o|modern,idle_timeout=9|-o hashpower=20", "--listen|*|--idle-timeout|9"),
         (
             "-Z|-o|ssl_chain_cert=c,ssl_ca_cert=ca,ssl_min_version=3",
             "--listen|none|--listen-tls|:11211|--tls-certificate|c|--tls-key|c|--tls-minimum|1.3"

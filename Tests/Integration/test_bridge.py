@@ -107,15 +107,28 @@ class BridgeTest(BridgeCase):
         self.assertEqual(henge.get("hour"), "1")
         self.assertCountEqual(bridges.run([bridge], "keys").splitlines(), [f"{key}-late" for key in clients])
         self.assertRegex(bridges.attempt([bridge], "status").stdout, r"(?s)mc1 +to-henge +4 .*%.*next: mc1: wait")
-        bridges.run([bridge], "finish")
+        bridges.run([bridge], "finish", "--yes")
         henge.set("text-late", "new")
         self.assert_refused([bridge], "back", "flushes", "--yes", code=2)
         bridges.run([bridge], "back", "--yes")
         check(2)
         self.assertEqual(bridges.run([bridge], "keys"), "text-late\n")
         self.assertEqual((talk.get("text-late"), talk.get("meta-late")), ("new", None))
-        bridges.run([bridge], "finish")
+        bridges.run([bridge], "finish", "--yes")
         check(3)
+
+    def test_without_a_terminal_finish_gives_up_no_item_unasked(self) -> None:
+        bridge = self.start_bridge(self.start_old().address, self.start_node())
+        talk, keys = self.connect(bridge.client), [f"session:{number}" for number in range(20)]
+        self.assertEqual({talk.set(key, "1") for key in keys}, {"STORED"})
+        bridge.enter("to-henge")
+        self.assert_refused([bridge], "finish", "have not moved (20)", "--yes", code=2)
+        self.assertEqual({talk.get(key) for key in keys}, {"1"})
+        self.until("the count", lambda: bridge.status().get("itemsLeft") == 0)
+        bridges.run([bridge], "finish")
+        bridges.run([bridge], "back", "--yes")
+        self.assert_refused([bridge], "finish", "unknown number", "--yes", code=2)
+        self.assertEqual({talk.get(key) for key in keys}, {"1"})
 
     def test_steps_that_could_cause_stale_values_are_refused(self) -> None:
         node, old = self.start_node(), self.start_old().address
@@ -138,7 +151,7 @@ class BridgeTest(BridgeCase):
         # The items of the first bridge do not stop the second, but they stop the first after it has gone back.
         second.enter("to-henge")
         bridges.run([first, second], "back")
-        bridges.run([first, second], "finish")
+        bridges.run([first, second], "finish", "--yes")
         self.assert_refused([first], "switch --force", "not empty")
         bridges.run([first], "switch", "--force", "--allow-items")
 
@@ -294,10 +307,10 @@ class SourcesTest(BridgeCase):
         self.assertEqual([client.get(key) for key in keys], expected)
         self.assertEqual([henge.get(key) for key in keys], expected)
         self.seconds_left = int(henge.ask(f"mg {keys[-1]} t").removeprefix("HD t"))
-        bridges.run(group, "finish")
+        bridges.run(group, "finish", "--yes")
         bridges.run(group, "back", "--yes", *back)
         self.assertEqual([client.get(key) for key in keys], expected)
-        bridges.run(group, "finish")
+        bridges.run(group, "finish", "--yes")
         self.assertEqual([client.get(key) for key in keys], expected)
 
     def login_file(self, user: str) -> pathlib.Path:

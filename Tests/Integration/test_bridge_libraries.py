@@ -97,7 +97,7 @@ class MigrationTest(support.ClusterTest):
         # Each key is read by its own application, so the planted leftovers stay behind.
         for key in bridges.run(self.bridges, "keys", "--include-duplicates").splitlines():
             owners[key.partition(":")[0]].warm(key)
-        bridges.run(self.bridges, "finish")
+        bridges.run(self.bridges, "finish", "--yes")
 
     def migrate(self, *, kills: bool) -> None:
         self.roll(BRIDGES)

@@ -121,7 +121,7 @@ class MistakesTest(BridgeCase):
         self.until("the delete", lambda: talk.ask("delete stuck") == "DELETED")
         self.assertEqual((talk.get("stuck"), talk.get("moved")), (None, "new"))
         for _ in range(2):
-            bridges.run([bridge, idle], "finish")
+            bridges.run([bridge, idle], "finish", "--yes")
         bridge.kill()
         bridge.start()
         self.assertIn("has gone back", bridge.status()["next"])
@@ -212,6 +212,6 @@ class LoopsTest(BridgeCase):
             for language, kind, options in APPLICATIONS:
                 loop = (LOOPS[language][1], TOP / f"ops/migration/read-each-key.{language}", *options.split())
                 self.assertEqual(run(*loop, keys=keys), "50 read, 0 missing, 0 failed\n", f"{language}, {kind}")
-            bridges.run(group, "finish")
+            bridges.run(group, "finish", "--yes")
             for language, kind, _ in APPLICATIONS:
                 self.assertEqual(json.loads(run(*LOOPS[language][0], "get", kind)), [f"v{version}"] * 50, kind)

@@ -150,10 +150,12 @@ class Helm4ValuesTest(unittest.TestCase):
                     self.assertEqual([each["port"] for each in rule["ports"]], [11211, 11214, 11215])
                     # The alerts change with the program.
                     objects["PrometheusRule/x"]["spec"] = expected["PrometheusRule/x"]["spec"]
-                # A comment is all that an image of 0.5 finds new in its settings.
+                # A comment and its own default are all that an image of 0.5 finds new in its settings.
                 data = objects["ConfigMap/x"]["data"]
                 comment, data["henge.toml"] = data["henge.toml"].split("\n", 1)
                 self.assertEqual(comment, "# henge: apply on change")
+                before, after = data["henge.toml"].split('client.listen = "0.0.0.0:11211"\n')
+                data["henge.toml"] = before + after
                 # Each rendering draws a key.
                 objects["Secret/x-key"]["data"] = expected["Secret/x-key"]["data"]
                 self.assertEqual(objects, expected)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pathlib
 import signal
 import threading
 
@@ -82,6 +83,17 @@ class FlushPrefixTest(Gateways):
         self.assertEqual([found(talk, pages + others + sessions) for talk in (shop, blog)], [sessions] * 2)
         self.await_sweep(cluster)
         self.assertIn("STAT curr_items 2\r\n", shop.ask("stats", end="END"))
+
+    def test_a_flush_with_the_most_prefixes_costs_an_empty_node_little(self) -> None:
+        cluster = self.cluster(1, replicas=0)
+
+        def ticks() -> int:
+            fields = pathlib.Path(f"/proc/{cluster.process_ids()['n1']}/stat").read_text().split()
+            return int(fields[13]) + int(fields[14])
+
+        before = ticks()
+        self.flush(cluster, *(f"--prefix={number:02}{'x' * 60}" for number in range(64)))
+        self.assertLess(ticks() - before, 40, "hundredths of a second")
 
     def on_disk(self, count: int, keys: list[str]) -> Cluster:
         cluster = self.cluster(count, start=False, memory="32M", replicas=min(1, count - 1), seeds=count > 1)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
+import http.client
 import json
 import socket
 import struct
 
 import support
 from harness.gateways import add_key
-from harness.nodes import Cluster, generate_key, http_get
+from harness.nodes import Cluster, generate_key
 from test_gateway import Gateways, soon
 from test_users import PASSWORD
 
@@ -22,7 +24,13 @@ def total(cluster: Cluster, prefix: str) -> float:
 
 
 def report(cluster: Cluster, path: str) -> dict:
-    return json.loads(http_get(cluster.nodes[0].admin, f"/v1/{path}")[1])
+    """From the admin socket, which shows whole keys."""
+    with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.settimeout(20)
+        connection.sock.connect(cluster.socket("n1").removeprefix("unix:"))
+        connection.request("GET", f"/v1/{path}")
+        return json.load(connection.getresponse())
 
 
 def warns(cluster: Cluster, name: str, text: str) -> bool:

@@ -12,6 +12,7 @@ from harness import nodes
 from harness.gateways import add_key
 from harness.nodes import Cluster, Node, generate_key
 from test_gateway import Gateways
+from test_gateway_operations import report
 from test_users import PASSWORD
 from test_watch import Watcher
 
@@ -59,8 +60,7 @@ class AdminPortTest(Gateways):
         def are_hot() -> bool:
             for key in keys:
                 client.ask("get" + f" {key}" * 50, end="END")
-            report = cluster.run("top", "-o", "json", via="n1").stdout
-            return all(key in report for key in keys)
+            return {row["name"] for row in report(cluster, "traffic")["hotKeys"]} >= set(keys)
 
         nodes.poll("the hot keys", time.monotonic() + 60, are_hot)
 
@@ -87,6 +87,7 @@ class AdminPortTest(Gateways):
             ("read", {"prefixes": ["shop:_session_id:"]}, True),
             ("read", {"prefixes": ["shop:_session_id:q"]}, False),
             ("read", {"except": ["shop:_session_id:q"]}, False),
+            ("read", {"prefixes": ["0f3a9c1e"]}, False),
             ("admin", {"prefixes": ["shop:_session_id:q"]}, True),
         ):
             self.assertEqual(self.request(first, "/v1/flush/estimate", tokens[role], body).status == 200, is_allowed)
@@ -126,12 +127,13 @@ class ProtocolTest(Gateways):
             rights: self.gateway(cluster, "--gateway-key-file", path, name=f"g{number}").client
             for number, (rights, path) in enumerate(keys.items())
         }
-        for address in (cluster.nodes[0].client, gateways.pop(allowed)):
+        # Only nodes know the cluster's own prefixes.
+        for address, prefix in ((cluster.nodes[0].client, "login/"), (gateways.pop(allowed), "memc.sess.")):
             watcher, client = self.watch(address), self.talk(address)
             self.assertEqual(watcher.reply, "OK\r\n")
-            for name in ("shop:_session_id:secret", "login/secret", "product"):
+            for name in ("shop:_session_id:secret", f"{prefix}secret", "product"):
                 self.assertEqual(client.set(name, "1"), "STORED")
-            shown = ["login%2F...", "product", "shop%3A_session_id%3A..."]
+            shown = [prefix.replace("/", "%2F") + "...", "product", "shop%3A_session_id%3A..."]
             self.assertEqual(watcher.take(3), [f"item_store {name}" for name in shown])
             self.assertIn("_session_id%3Asecret", client.ask("lru_crawler metadump all", end="END"))
         for address in gateways.values():

@@ -338,7 +338,7 @@ class UnitStoreUpgradeTest(StoreUpgrade, test_units.Units):
             (self.root / f"etc/henge/{name}.toml").write_text(
                 f'name = "{name}"\nworkers = {setup.workers}\n[store]\nmemory = "{setup.memory_bytes}"\n'
                 f'[client]\nlisten = "{NETWORK}1:{name[1]}1211"\nusers-file = "/etc/henge/users"\n'
-                f'[cluster]\nlisten = "127.0.0.1:{name[1]}1212"\nseeds = [{seeds}]\n'
+                f'[cluster]\nlisten = "127.0.0.1:{name[1]}1212"\nseeds = [{seeds}]\ninsecure = true\n'
                 f'[admin]\nlisten = "127.0.0.1:{name[1]}1213"\nmetrics-listen = "{NETWORK}1:{name[1]}1214"\n'
             )
         self.systemctl("start", *setup.names)

@@ -93,6 +93,40 @@ class UnitsTest(Units):
                 self.assertNotIn("lease lost", journal)
                 self.assertNotIn("thread priority", journal)
 
+    def boot_again(self) -> list[str]:
+        """Starts what a boot would start, and returns the states of n1 and n2."""
+        self.inside("systemctl", "stop", "henge.target")
+        wanted = self.inside("systemctl", "show", "-P", "Wants", "multi-user.target").split()
+        self.assertEqual(self.inside("systemctl", "start", *(unit for unit in wanted if unit.startswith("henge"))), "")
+        return self.inside("systemctl", "is-active", "henge@n1", "henge@n2").split()
+
+    def test_disabling_one_unit_leaves_the_others_enabled_and_under_the_target(self) -> None:
+        self.settings("n1")
+        self.settings("n2")
+        self.inside("systemctl", "enable", "henge.target", "henge@n1", "henge@n2")
+        self.inside("systemctl", "disable", "henge@n2")
+        self.assertEqual(self.inside("systemctl", "is-enabled", "henge.target"), "enabled")
+        self.assertEqual(self.boot_again(), ["active", "inactive"])
+        self.assertEqual(self.inside("systemctl", "reload", "henge.target"), "")
+        nodes.poll(
+            "the reload",
+            time.monotonic() + 20,
+            lambda: "Reloaded" in self.inside("journalctl", "-u", "henge@n1", "-o", "cat"),
+        )
+        self.inside("systemctl", "stop", "henge.target")
+        self.wait_for("henge@n1", "dead")
+
+    def test_an_upgrade_of_the_package_enables_the_units_that_0_6_had_enabled(self) -> None:
+        self.settings("n1")
+        wants = self.root / "etc/systemd/system/henge.target.wants"
+        wants.mkdir()
+        (wants / "henge@n1.service").symlink_to("/etc/systemd/system/henge@.service")
+        shutil.copy(UNITS.parent / "debian/postinst", self.root / "root")
+        self.assertEqual(self.inside("sh", "/root/postinst", "configure", "0.6.0"), "")
+        self.assertEqual(self.inside("systemctl", "is-enabled", "henge.target"), "enabled")
+        self.inside("systemctl", "disable", "henge.target")
+        self.assertEqual(self.boot_again(), ["active", "inactive"])
+
     def test_a_restart_of_the_unit_keeps_connections_and_items(self) -> None:
         talk = Talk(self.served_at())
         self.addCleanup(talk.close)

@@ -25,7 +25,8 @@ import Testing
 
     @Test func `a line without an end is closed`() {
         #expect(read(String(repeating: "x", count: ProtocolLimits.lineBytesMax)) == .needMore)
-        #expect(read(String(repeating: "x", count: ProtocolLimits.lineBytesMax + 1)) == .close)
+        let count = ProtocolLimits.lineBytesMax + 1
+        #expect(read(String(repeating: "x", count: count)) == .refused(.lineTooLong, consumed: count))
     }
 
     @Test(arguments: [

@@ -218,22 +218,24 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         }
     }
 
-    @Test func `a line over 2,048 bytes closes, whether its newline is there or not`() {
+    private let refusedLine = ["lineTooLong closes", "close"]
+
+    @Test func `a line over 2,048 bytes is refused and closes, whether its newline is there or not`() {
         let longest = "x" + String(repeating: "y", count: 2046) + "\r\n"
         #expect(StepTrace.of(bytes(longest)) == ["unknownCommand"])
         #expect(StepTrace.of(bytes(longest).dropLast()) == ["pending 2048"])
-        for tooLong in ["z" + longest, String(repeating: "x", count: 2049), "gat 0 " + spaces(2043) + "\n"] {
-            #expect(StepTrace.of(bytes(tooLong)) == ["close"])
-            #expect(StepTrace.of(bytes(tooLong), cutAt: Array(0..<tooLong.utf8.count)) == ["close"])
+        for tooLong in ["z" + longest, String(repeating: "x", count: 2049), "touch " + spaces(2043) + "\n"] {
+            #expect(StepTrace.of(bytes(tooLong)) == refusedLine)
+            #expect(StepTrace.of(bytes(tooLong), cutAt: Array(0..<tooLong.utf8.count)) == refusedLine)
         }
-        #expect(StepTrace.of(bytes("mg " + spaces(2046))) == ["close"])
-        #expect(StepTrace.of(bytes("set " + spaces(2045))) == ["close"])
-        #expect(StepTrace.of(bytes("getx" + spaces(2045))) == ["close"])
+        #expect(StepTrace.of(bytes("mg " + spaces(2046))) == refusedLine)
+        #expect(StepTrace.of(bytes("set " + spaces(2045))) == refusedLine)
+        #expect(StepTrace.of(bytes("getx" + spaces(2045))) == refusedLine)
     }
 
-    @Test func `get and gets lines may be long`() {
+    @Test func `retrieval lines may be long`() {
         let keys = (0..<3000).map { "key:\($0)" }
-        for command in ["get", "gets"] {
+        for command in ["get", "gets", "gat 5", "gats 5"] {
             let line = bytes("\(command) \(keys.joined(separator: " "))\r\nversion\r\n")
             let expected = ["\(command) [\(keys.joined(separator: ","))]", "version"]
             #expect(StepTrace.of(line) == expected)
@@ -241,8 +243,8 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         }
         let filler = String(repeating: "k ", count: 1500)
         #expect(StepTrace.of(bytes(spaces(100) + "get " + filler + "\n")) == ["unknownCommand"])
-        #expect(StepTrace.of(bytes(spaces(101) + "get " + filler + "\n")) == ["close"])
-        #expect(StepTrace.of(bytes(spaces(3000))) == ["close"])
+        #expect(StepTrace.of(bytes(spaces(101) + "get " + filler + "\n")) == refusedLine)
+        #expect(StepTrace.of(bytes(spaces(3000))) == refusedLine)
     }
 
     @Test func `even a get line has an end`() {
@@ -250,7 +252,7 @@ private func spaces(_ count: Int) -> String { String(repeating: " ", count: coun
         trace.receive(bytes("get " + String(repeating: "k ", count: 2046))[...])
         #expect(trace.finished() == ["pending 4096"])
         trace.receive(bytes("k")[...])
-        #expect(trace.finished() == ["close"])
+        #expect(trace.finished() == refusedLine)
     }
 
     // MARK: Fuzz input

@@ -24,7 +24,10 @@ import Testing
 
     @Test(arguments: [
         ("admin.socket = \"@/file\"", "is not a socket"),
-        ("client.unix-socket = \"@/missing/clients.sock\"", "the parent directory does not exist"),
+        (
+            "client.listen = \"none\"\nclient.unix-socket = \"@/missing/clients.sock\"",
+            "the parent directory does not exist"
+        ),
         ("client.unix-socket = \"@/data/admin.sock\"", "two listeners"),
         ("client.users-file = \"@/file\"", "users file"),
     ])

@@ -78,6 +78,8 @@ private func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8
     @Test func `a line for people, without colour and with`() {
         let entry = record("moved\u{1b}[31m", ["a b": "x"], level: .info, microseconds: 1_767_323_045_678_901)
         #expect(text(LogLine.readable(entry, colour: false)) == "03:04:05.678 INFO     moved\\x1b[31m  a_b=x\n")
+        let quoted = record("moved", ["key": "\u{9b}31m"], level: .info, microseconds: 0)
+        #expect(text(LogLine.logfmt(quoted)).hasSuffix(" key=\"\\x9b31m\"\n"))
         #expect(text(LogLine.readable(entry, colour: true)).contains("\u{1b}[32mINFO\u{1b}[0m"))
     }
 

@@ -19,7 +19,7 @@ Address = tuple[str, int]
 STEPS: dict[str, list[tuple[str, ...]]] = {
     "old": [],
     "to-henge": [("switch", "--force")],
-    "henge": [("switch", "--force"), ("finish",)],
+    "henge": [("switch", "--force"), ("finish", "--yes")],
     "to-old": [("switch", "--force"), ("back",)],
 }
 

@@ -202,7 +202,8 @@ class Cluster:
         """Without a key, a node whose clients must log in admits other nodes and gateways only with that flag."""
         given = {*self._common, *node.arguments}
         is_local = node.cluster[0].startswith("127.") and "--cluster" not in given
-        return is_local and given.isdisjoint({"--insecure", "--cluster-key-file"})
+        is_alone = not node.seeds and len(self.nodes) == 1
+        return is_local and not is_alone and given.isdisjoint({"--insecure", "--cluster-key-file"})
 
     def launcher(self, node: Node) -> list[str]:
         """What the command of a node is preceded by."""

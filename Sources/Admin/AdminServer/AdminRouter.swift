@@ -270,20 +270,17 @@ package struct AdminRouter: Sendable {
             return RestartRequest(node: body.node, isAll: isAll, isDryRun: isDryRun, isForced: isForced, caller: caller)
         }
 
-        /// Nil means all tenants. Parsing is strict, so that a malformed request does not flush everything.
-        func flushedTenant() throws(AdministrationError) -> String? {
-            guard let fields = try? JSONDecoder().decode([String: String].self, from: Data(request.body)),
-                fields.keys.allSatisfy({ $0 == "tenant" }), request.target == route.rawValue
-            else { throw wrongBody }
-            return fields["tenant"]
+        /// Throws if it has a field or parameter that its route does not take.
+        func checkShape() throws(AdministrationError) {
+            guard let problem = RequestShape(of: route)?.problem(query: query, body: request.body) else { return }
+            throw .malformed("\(problem). Usage: " + route.definition.about)
         }
 
         func prefixFlush() throws(AdministrationError) -> PrefixFlushRequest {
-            guard request.target == route.rawValue else { throw wrongBody }
             let flush: PrefixFlushRequest = try decoded()
             if let problem = flush.problem { throw .malformed(problem) }
             // Counts for ever longer prefixes would spell out an id.
-            if let mask, (flush.prefixes + flush.except).contains(where: { mask.masked($0) != $0 }) {
+            if let mask, (flush.prefixes + flush.except).contains(where: { mask.mayBeginID($0.description) }) {
                 throw .refused(
                     check: "access",
                     detail: "a prefix may contain a session id: use the role admin or the node's admin socket"
@@ -313,6 +310,7 @@ package struct AdminRouter: Sendable {
             )
         }
         do throws(AdministrationError) {
+            try call.checkShape()
             var call = call
             if scope == .everything, call.route.isForMembers, call.route.definition.role != nil,
                 let name = try call.query.text("node")
@@ -379,7 +377,8 @@ package struct AdminRouter: Sendable {
         case .settings: return Self.json(await administration.settings())
         case .log: return Self.json(await administration.log())
         case .reload:
-            if let name = try? call.body().node, let response = try await reload(member: name) { return response }
+            let member = call.request.body.isEmpty ? nil : try call.body().node
+            if let member, let response = try await reload(member: member) { return response }
             return Self.json(try await administration.reload())
         case .doctor: return Self.json(try await administration.runDoctorCheck())
         case .restart: return Self.json(try await administration.restart(try call.restartRequest()), status: 202)
@@ -421,7 +420,7 @@ package struct AdminRouter: Sendable {
             let (flags, seconds): (UInt32, UInt32) = (try query.number("flags"), try query.number("seconds"))
             return try await run(.set(try query.key(), value: call.request.body, flags: flags, seconds: seconds), node)
         case .valueDelete: return try await run(.delete(try query.key()), node)
-        case .flush: return try await run(.flush(tenant: try call.flushedTenant()), node)
+        case .flush: return try await run(.flush(tenant: try call.body().tenant), node)
         case .flushPrefix:
             try await node.flush(try call.prefixFlush())
             return Self.json([String: String]())

@@ -6,49 +6,68 @@ package struct PrefixFlushRequest: Codable, Hashable, Sendable {
     package static let awaitsSweep = "flush-rules"
 
     /// None stands for all keys.
-    package var prefixes: [String]
-    package var except: [String]
+    package var prefixes: [KeyBytes]
+    package var except: [KeyBytes]
     /// Whether the keys of `sessions.prefixes` stay.
     package var exceptSessions: Bool
     /// Nil for all tenants.
     package var tenant: String?
 
-    package init(prefixes: [String] = [], except: [String] = [], exceptSessions: Bool = false, tenant: String? = nil) {
+    package init(
+        prefixes: [KeyBytes] = [],
+        except: [KeyBytes] = [],
+        exceptSessions: Bool = false,
+        tenant: String? = nil
+    ) {
         (self.prefixes, self.except, self.exceptSessions, self.tenant) = (prefixes, except, exceptSessions, tenant)
     }
 
-    /// Unknown fields and nulls are errors, so that a malformed request does not flush more than was meant.
-    package init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: CodingKeys.self)
-        guard try decoder.container(keyedBy: AnyKey.self).allKeys.count == fields.allKeys.count else {
-            throw DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: "an unknown field"))
-        }
-        func field<Value: Decodable>(_ key: CodingKeys) throws -> Value? {
-            fields.contains(key) ? try fields.decode(Value.self, forKey: key) : nil
-        }
-        (prefixes, except) = (try field(.prefixes) ?? [], try field(.except) ?? [])
-        (exceptSessions, tenant) = (try field(.exceptSessions) ?? false, try field(.tenant))
+    /// The JSON form, whose strings can only hold UTF-8.
+    private struct Body: Codable {
+        var prefixes: [String]?
+        var except: [String]?
+        var exceptSessions: Bool?
+        var tenant: String?
+        /// Sent only if it is needed, because release 0.6 refuses it.
+        var percentEncoded: Bool?
     }
 
-    private struct AnyKey: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
+    package init(from decoder: any Decoder) throws {
+        let body = try Body(from: decoder)
+        func prefix(_ text: String) throws -> KeyBytes {
+            guard body.percentEncoded == true else { return KeyBytes(text) }
+            if let bytes = Query.bytes(percentEncoded: text.replacing("+", with: "%2B")[...]) { return KeyBytes(bytes) }
+            throw DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: "a % without two digits"))
+        }
+        (prefixes, except) = (try body.prefixes?.map(prefix) ?? [], try body.except?.map(prefix) ?? [])
+        (exceptSessions, tenant) = (body.exceptSessions ?? false, body.tenant)
+    }
 
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
+    package func encode(to encoder: any Encoder) throws {
+        let isText = (prefixes + except).allSatisfy { $0.text != nil }
+        func text(_ prefix: KeyBytes) -> String { isText ? prefix.description : Query.percentEncoded(prefix.bytes) }
+        try Body(
+            prefixes: prefixes.map(text),
+            except: except.map(text),
+            exceptSessions: exceptSessions,
+            tenant: tenant,
+            percentEncoded: isText ? nil : true
+        ).encode(to: encoder)
     }
 
     /// What is wrong with the request, and the remedy; nil if it is valid.
     package var problem: String? {
         if tenant == "" { return "the tenant's name is empty" }
         if prefixes.isEmpty, except.isEmpty, !exceptSessions { return "name at least one prefix or exception" }
-        if let problem = FlushFilter.problem(prefixes: prefixes, exceptions: except) { return problem }
+        if let problem = FlushFilter.problem(prefixes: prefixes.map(\.bytes), exceptions: except.map(\.bytes)) {
+            return problem
+        }
         // Taken literally, such a prefix would leave old items behind, and such an exception would spare nothing.
-        if let pattern = (prefixes + except).first(where: { $0.last == "*" }) {
+        if let pattern = (prefixes + except).first(where: { $0.bytes.last == UInt8(ascii: "*") }) {
             return "'\(pattern)' ends with '*', but prefixes have no wildcards; give only the start of the keys"
         }
         for prefix in prefixes {
-            guard let exception = except.first(where: { prefix.utf8.starts(with: $0.utf8) }) else { continue }
+            guard let exception = except.first(where: { prefix.bytes.starts(with: $0.bytes) }) else { continue }
             return "the exception '\(exception)' covers all keys of the prefix '\(prefix)'; leave out one of them"
         }
         return nil
@@ -56,7 +75,7 @@ package struct PrefixFlushRequest: Codable, Hashable, Sendable {
 
     /// The items in words, such as "the items that begin with 'a:', except 'a:b'".
     package var items: String {
-        func quoted(_ list: [String]) -> [String] { list.map { "'\($0)'" } }
+        func quoted(_ list: [KeyBytes]) -> [String] { list.map { "'\($0)'" } }
         var text = (prefixes.isEmpty ? "all items" : "the items") + (tenant.map { " of tenant \($0)" } ?? "")
         if !prefixes.isEmpty { text += " that begin with " + quoted(prefixes).joined(separator: " or ") }
         let spared = quoted(except) + (exceptSessions ? ["sessions"] : [])
@@ -65,10 +84,10 @@ package struct PrefixFlushRequest: Codable, Hashable, Sendable {
 
     /// The same request for a shell.
     package var command: String {
-        func option(_ name: String, _ value: String) -> String { "--\(name)='\(value.replacing("'", with: #"'\''"#))'" }
+        func option(_ name: String, _ prefix: KeyBytes) -> String { "--\(name)=" + prefix.prefixArgument.shellWord }
         var words = ["henge flush"] + prefixes.map { option("prefix", $0) } + except.map { option("except", $0) }
         if exceptSessions { words.append("--except-sessions") }
-        if let tenant { words.append(option("tenant", tenant)) }
+        if let tenant { words.append("--tenant=" + KeyBytes(tenant).shellWord) }
         return words.joined(separator: " ")
     }
 }

@@ -1,6 +1,6 @@
 /// The query string of a request.
 package struct Query: Sendable {
-    private let pairs: [(name: String, value: String?)]
+    private let pairs: [(name: String, value: [UInt8]?)]
 
     /// Path and query of a request's target.
     static func split(_ target: String) -> (path: String, query: Query) {
@@ -8,22 +8,26 @@ package struct Query: Sendable {
         guard parts.count == 2 else { return (target, Query(pairs: [])) }
         let pairs = parts[1].split(separator: "&").map { pair in
             let sides = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            return (name: String(sides[0]), value: sides.count == 2 ? percentDecoded(sides[1]) : nil)
+            return (name: String(sides[0]), value: sides.count == 2 ? bytes(percentEncoded: sides[1]) : nil)
         }
         return (String(parts[0]), Query(pairs: pairs))
     }
 
     /// `name=value&…`, percent-encoded, of those that have a value.
     package static func text(_ pairs: [(name: String, value: String?)]) -> String {
-        pairs.compactMap { name, value in value.map { name + "=" + percentEncoded($0) } }.joined(separator: "&")
+        pairs.compactMap { name, value in value.map { name + "=" + percentEncoded(Array($0.utf8)) } }.joined(
+            separator: "&"
+        )
     }
+
+    var names: [String] { pairs.map(\.name) }
 
     func has(_ name: String) -> Bool { pairs.contains { $0.name == name } }
 
     /// Nil where the parameter is missing; throws where it has no value that is text.
     func text(_ name: String) throws(AdministrationError) -> String? {
         guard let pair = pairs.first(where: { $0.name == name }) else { return nil }
-        guard let value = pair.value, !value.isEmpty else {
+        guard let value = pair.value.flatMap({ String(validating: $0, as: UTF8.self) }), !value.isEmpty else {
             throw .malformed("parameter '\(name)' must be non-empty, percent-encoded UTF-8")
         }
         return value
@@ -39,18 +43,14 @@ package struct Query: Sendable {
 
     /// What `key` and `tenant` name.
     func key() throws(AdministrationError) -> NamedKey {
-        guard let key = try? text("key"), key.utf8.count <= NamedKey.bytesMax else {
-            throw .malformed("parameter 'key' must be 1 to \(NamedKey.bytesMax) bytes of percent-encoded UTF-8")
+        guard let key = pairs.first(where: { $0.name == "key" })?.value, (1...NamedKey.bytesMax).contains(key.count)
+        else {
+            throw .malformed("parameter 'key' must be 1 to \(NamedKey.bytesMax) bytes, percent-encoded")
         }
-        return NamedKey(key, tenant: try text("tenant"))
+        return NamedKey(bytes: key, tenant: try text("tenant"))
     }
 
-    /// Decodes `%XX` and `+` in a query value; nil if the result is not valid text.
-    private static func percentDecoded(_ text: Substring) -> String? {
-        bytes(percentEncoded: text).flatMap { String(validating: $0, as: UTF8.self) }
-    }
-
-    /// Nil where a `%` lacks its two digits.
+    /// Decodes `%XX` and `+` in a query value. Nil where a `%` lacks its two digits.
     package static func bytes(percentEncoded text: Substring) -> [UInt8]? {
         var bytes: [UInt8] = []
         var rest = text.unicodeScalars
@@ -69,9 +69,9 @@ package struct Query: Sendable {
     }
 
     /// RFC 3986: all but unreserved characters as `%XX`.
-    private static func percentEncoded(_ text: String) -> String {
+    static func percentEncoded(_ bytes: [UInt8]) -> String {
         var result = ""
-        for byte in text.utf8 {
+        for byte in bytes {
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
                 UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),

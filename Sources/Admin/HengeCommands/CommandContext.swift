@@ -71,9 +71,11 @@ package struct CommandContext: Sendable {
     package var host: HostFacts
     /// The options of memcached on the command line, which the argument parser does not see.
     var memcachedArguments: [String] = []
-    /// Writes to standard output, as given.
+    /// Writes text to standard output. The process replaces control characters, except line feeds and tabs.
     package var output: @Sendable (String) -> Void
-    /// Writes to standard error, as given.
+    /// Writes to standard output, with the escape sequences of colours and cursor movements.
+    var draw: @Sendable (String) -> Void
+    /// Writes text to standard error, like `output`.
     package var complain: @Sendable (String) -> Void
     /// Reads a line of an answer; nil at the end of the input.
     package var readAnswer: @Sendable () -> String?
@@ -142,6 +144,7 @@ package struct CommandContext: Sendable {
         self.environment = environment
         self.host = host
         self.output = output
+        draw = output
         self.complain = complain
         self.readAnswer = readAnswer
         self.isInputTerminal = isInputTerminal

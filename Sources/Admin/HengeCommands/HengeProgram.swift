@@ -17,6 +17,7 @@ package enum HengeProgram {
     /// - Returns: the exit code; all messages are written.
     package static func run(_ arguments: [String], in context: CommandContext) async -> Int32 {
         let hints = TypingHints(arguments)
+        let given = arguments
         var (arguments, context) = (arguments == ["--version"] ? ["version"] : arguments, context)
         if arguments.starts(with: ["serve"]) || arguments.starts(with: ["config", "print"]) {
             let reserved: Set<String> = arguments[0] == "serve" ? [] : ["-n"]
@@ -25,7 +26,9 @@ package enum HengeProgram {
         }
         do {
             if let error = hints.unknownCommand { throw error }
+            try Arguments.requireFew(arguments)
             var command = try Henge.parseAsRoot(arguments)
+            if !(command is any KeyCommand) { try Arguments.requireText(given) }
             if let command = command as? any ContextCommand {
                 return try await command.run(in: context).rawValue
             }

@@ -6,7 +6,10 @@ enum JSONText {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {
-            return String(decoding: try encoder.encode(value), as: UTF8.self) + "\n"
+            // The encoder escapes only the control characters of ASCII.
+            return PlainText.replacingControls(in: String(decoding: try encoder.encode(value), as: UTF8.self)) {
+                $0.utf16.map { "\\u" + String(0x1_0000 + Int($0), radix: 16).dropFirst() }.joined()
+            } + "\n"
         } catch {
             throw CommandError(.failed, "cannot encode the output as JSON: \(error)")
         }

@@ -16,14 +16,15 @@ extension CommandContext {
             version: version,
             environment: environment,
             host: .current(environment: environment),
-            output: { write($0, to: STDOUT_FILENO) },
-            complain: { write($0, to: STDERR_FILENO) },
+            output: { write(PlainText.safeLines($0), to: STDOUT_FILENO) },
+            complain: { write(PlainText.safeLines($0), to: STDERR_FILENO) },
             readAnswer: { readLine() },
             isInputTerminal: isatty(STDIN_FILENO) == 1,
             isOutputTerminal: isatty(STDOUT_FILENO) == 1,
             readFile: { try readFile($0, bytesMax: $1) },
             start: start
         )
+        context.draw = { write($0, to: STDOUT_FILENO) }
         context.readSecret = { readSecret($0) }
         context.resolves = { host in
             if case .success = Resolver.look(up: HostAndPort(host: host, port: 0)) { true } else { false }
@@ -111,7 +112,7 @@ extension CommandContext {
     private static func readSecret(_ question: String) -> String? {
         var settings = termios()
         guard tcgetattr(STDIN_FILENO, &settings) == 0 else { return readLine() }
-        write(question, to: STDERR_FILENO)
+        write(PlainText.safe(question), to: STDERR_FILENO)
         var silent = settings
         silent.c_lflag &= ~tcflag_t(ECHO)
         tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent)

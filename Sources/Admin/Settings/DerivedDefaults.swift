@@ -99,6 +99,7 @@ struct DerivedDefaults {
         if origins["store.buffer-memory"] == nil, settings.bufferBytes > allowance.bufferBytes {
             (settings.bufferBytes, origins["store.buffer-memory"]) = (allowance.bufferBytes, .derived(from: "-m"))
         }
+        settings.memoryAllowance = allowance
         settings.withheldBytes = allowance.withheldBytes(for: settings)
     }
 }

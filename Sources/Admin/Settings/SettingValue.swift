@@ -219,6 +219,10 @@ package enum SettingValue: Hashable, Sendable {
                 """
             )
         }
+        // Flags and variables arrive with this character in place of invalid bytes.
+        guard !prefix.unicodeScalars.contains("\u{fffd}") else {
+            throw SettingsError("the prefix '\(prefix)' is not valid UTF-8: shorten it to the part that is")
+        }
         let unprintable = prefix.unicodeScalars.first {
             $0.properties.isWhitespace || $0.properties.generalCategory == .control
         }

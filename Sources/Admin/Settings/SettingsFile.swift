@@ -120,6 +120,9 @@ package struct SettingsFile: Sendable {
 /// Key positions in a TOML text. The parser keeps positions of errors only; this finds the plain forms
 /// (`[section]`, `key = …`, `section.key = …`), and nothing where a document is written another way.
 private struct KeyPositions {
+    /// Longer than any known section. Each key's path has a copy of it.
+    private static let sectionScalarsMax = 64
+
     private var positions: [String: (line: Int, column: Int)] = [:]
 
     init(_ text: String) {
@@ -128,7 +131,8 @@ private struct KeyPositions {
             let content = line.drop { $0 == " " || $0 == "\t" }
             let column = line.count - content.count + 1
             if content.first == "[" {
-                section = String(content.dropFirst().prefix { $0 != "]" }).filter { $0 != " " }
+                let name = content.dropFirst().prefix { $0 != "]" }.filter { $0 != " " }
+                section = String(name.unicodeScalars.prefix(Self.sectionScalarsMax))
                 positions[section] = positions[section] ?? (index + 1, column)
             } else if content.first != "#", let equals = content.firstIndex(of: "=") {
                 let key = content[..<equals].filter { $0 != " " && $0 != "\t" && $0 != "\"" && $0 != "'" }

@@ -1,7 +1,13 @@
 /// Rejects input that would crash the TOML library. The library traps on three things that TOML 1.0 forbids: `}` after
 /// a bracket or a comma in an array, a section name that does not begin with a key character, and non-ASCII characters
-/// outside strings and comments.
+/// outside strings and comments. It also recurses for each level of a document, and lists keys in quadratic time, so
+/// both are limited to far more than a settings file needs.
 struct TOMLGuard {
+    /// The parts of a dotted key, and the arrays and tables around a value.
+    private static let levelsMax = 32
+    /// The keys and sections of a file.
+    private static let keysMax = 1000
+
     private let scalars: [Unicode.Scalar]
     private var index = 0
 
@@ -19,6 +25,8 @@ struct TOMLGuard {
         // The previous character, ignoring blanks and comments, and the nesting depth of arrays and tables.
         var (before, depth): (Unicode.Scalar, Int) = ("\n", 0)
         var isLineEmpty = true
+        // The dots in the present key or value, and the keys and sections so far.
+        var (dots, keys) = (0, 0)
         while index < scalars.count {
             let scalar = scalars[index]
             switch scalar {
@@ -34,7 +42,16 @@ struct TOMLGuard {
             case "[" where isLineEmpty && depth == 0 && !isSection: return fault("expected a section name")
             case "[", "{": depth += 1
             case "]", "}": depth -= 1
+            case ".": dots += 1
             default: break
+            }
+            if scalar == "=" || scalar == "," || scalar == "\n" { dots = 0 }
+            if scalar == "=" || (scalar == "[" && isLineEmpty && depth == 1) { keys += 1 }
+            if max(dots, depth) >= Self.levelsMax {
+                return fault("nested too deeply: a setting has at most a section and a key, such as store.memory")
+            }
+            if keys > Self.keysMax {
+                return fault("more than \(Self.keysMax) keys and sections: 'henge config sample' lists all settings")
             }
             if scalar == "\n" {
                 isLineEmpty = true

@@ -44,13 +44,15 @@ package struct LoginDesk: Sendable {
     package struct Comparison: Sendable {
         package var password: [UInt8]
         package var candidates: [Credential]
+        /// Another user's hash, which makes the check of an unknown user take the usual time.
+        fileprivate var decoy: PasswordHash?
         fileprivate var digest: [UInt8]
         fileprivate var place: GuessCounter.Guesser
         fileprivate var name: String
 
         /// Takes about 80 ms for each candidate, and as long for an unknown user.
         package func run() -> Credential? {
-            if candidates.isEmpty { _ = LoginDesk.nobody.matches(password) }
+            if candidates.isEmpty { _ = decoy?.matches(password) }
             return candidates.first { $0.password?.matches(password) ?? false }
         }
     }
@@ -65,14 +67,6 @@ package struct LoginDesk: Sendable {
         var attempt: LoginAttempt
         var digest: [UInt8]
     }
-
-    /// A dummy hash that makes the check of an unknown user take the usual time.
-    private static let nobody: PasswordHash = {
-        guard let hash = PasswordHash(of: [0], salt: [UInt8](repeating: 0, count: PasswordHash.saltBytes)) else {
-            preconditionFailure("no memory for the hash of a password")
-        }
-        return hash
-    }()
 
     private let secret: [UInt8]
     private var users: Users
@@ -120,6 +114,7 @@ package struct LoginDesk: Sendable {
         return Comparison(
             password: first.attempt.password,
             candidates: users.passwords(of: first.attempt.name),
+            decoy: users.credentials.first { $0.password != nil }?.password,
             digest: first.digest,
             place: place,
             name: first.attempt.name

@@ -6,12 +6,16 @@ package struct PasswordHash: Hashable, Sendable {
     package static let saltBytes = Int(crypto_pwhash_argon2id_SALTBYTES)
     /// The longest password, in bytes.
     package static let passwordBytesMax = 256
-    /// Passes, and KiB of memory, of one hash: some 80 ms, which is what each guess costs.
-    private static let (passes, memoryKibibytes) = (2, 64 * 1024)
+    /// The memory of a new hash. Each login takes it beside a full store, so the cost of a guess lies in the passes.
+    package static let usualMemoryBytes = 8 << 20
+    /// The passes of a new hash: some 80 ms, which is what each guess costs.
+    private static let passes = 16
     /// The most memory that a hash from elsewhere may ask for, in KiB, and the most passes.
     private static let (passesMax, memoryKibibytesMax) = (20, 1024 * 1024)
 
     package let text: String
+    /// The memory that `matches` takes while it runs.
+    package let memoryBytes: Int
 
     /// Nil if the text is not such a hash, or its cost exceeds the limits.
     package init?(text: String) {
@@ -23,9 +27,9 @@ package struct PasswordHash: Hashable, Sendable {
         let costs = words[3].split(separator: ",").map { $0.split(separator: "=").last.flatMap { Int($0) } ?? .max }
         guard costs.count == 3, costs[0] <= Self.memoryKibibytesMax, costs[1] <= Self.passesMax,
             // It returns 1 for a valid hash with other cost parameters, and -1 for an invalid one.
-            crypto_pwhash_str_needs_rehash(text, UInt64(Self.passes), Self.memoryKibibytes * 1024) >= 0
+            crypto_pwhash_str_needs_rehash(text, UInt64(Self.passes), Self.usualMemoryBytes) >= 0
         else { return nil }
-        self.text = text
+        (self.text, memoryBytes) = (text, costs[0] << 10)
     }
 
     /// Hashes a password; nil where the memory for it is not there.
@@ -43,12 +47,12 @@ package struct PasswordHash: Hashable, Sendable {
             UInt64(characters.count),
             salt,
             UInt64(Self.passes),
-            Self.memoryKibibytes * 1024,
+            Self.usualMemoryBytes,
             crypto_pwhash_ALG_ARGON2ID13
         )
         guard status == 0 else { return nil }
-        text =
-            "$argon2id$v=19$m=\(Self.memoryKibibytes),t=\(Self.passes),p=1$\(Self.base64(salt))$\(Self.base64(hash))"
+        memoryBytes = Self.usualMemoryBytes
+        text = "$argon2id$v=19$m=\(memoryBytes >> 10),t=\(Self.passes),p=1$\(Self.base64(salt))$\(Self.base64(hash))"
     }
 
     /// Verifies a password. Takes about 80 ms.

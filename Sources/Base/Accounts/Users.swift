@@ -188,6 +188,9 @@ package struct Users: Hashable, Sendable {
         (places[name] ?? []).map { credentials[$0] }.filter { $0.password != nil }
     }
 
+    /// The most memory that the check of a password takes, in bytes.
+    package var loginBytes: Int { credentials.compactMap(\.password?.memoryBytes).max() ?? 0 }
+
     /// The credential of clients that have not logged in; nil if a login is required.
     package var fallback: Credential? { self[Self.defaultName].map { Credential(user: $0, password: nil) } }
 

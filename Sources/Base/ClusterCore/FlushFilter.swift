@@ -19,33 +19,47 @@ package final class FlushFilter: Hashable, Sendable {
     ///   - exceptions: prefixes of keys that stay, whatever `prefixes` says.
     ///   - sessions: these keys stay too.
     /// - Precondition: `problem(prefixes:exceptions:)` is nil.
-    package init(
+    package init(prefixes: [[UInt8]], except exceptions: [[UInt8]], sparing sessions: SessionPrefixes, tenant: UInt32?)
+    {
+        precondition(Self.problem(prefixes: prefixes, exceptions: exceptions) == nil, "\(prefixes) but \(exceptions)")
+        func sorted(_ list: [[UInt8]]) -> [[UInt8]] { Set(list).sorted { $0.lexicographicallyPrecedes($1) } }
+        let (prefixes, exceptions) = (sorted(prefixes), sorted(exceptions))
+        patterns = (exceptions + prefixes).flatMap { [UInt8($0.count)] + $0 }
+        (exceptionCount, prefixCount) = (exceptions.count, prefixes.count)
+        (self.sessions, self.tenant) = (sessions, tenant)
+    }
+
+    /// The same for prefixes in UTF-8.
+    package convenience init(
         prefixes: [String] = [],
         except exceptions: [String] = [],
         sparing sessions: SessionPrefixes = .empty,
         tenant: UInt32? = nil
     ) {
-        precondition(Self.problem(prefixes: prefixes, exceptions: exceptions) == nil, "\(prefixes) but \(exceptions)")
-        let (prefixes, exceptions) = (CacheAsideSettings.sorted(prefixes), CacheAsideSettings.sorted(exceptions))
-        patterns = (exceptions + prefixes).flatMap { [UInt8($0.utf8.count)] + $0.utf8 }
-        (exceptionCount, prefixCount) = (exceptions.count, prefixes.count)
-        (self.sessions, self.tenant) = (sessions, tenant)
+        let (prefixes, exceptions) = (prefixes.map { Array($0.utf8) }, exceptions.map { Array($0.utf8) })
+        self.init(prefixes: prefixes, except: exceptions, sparing: sessions, tenant: tenant)
     }
 
+    /// The limits on the lists, and the remedy.
+    package static let limits = """
+        a flush takes at most \(prefixesMax) prefixes and \(prefixesMax) exceptions, of \(totalBytesMax) bytes \
+        together; use fewer or shorter ones
+        """
+
     /// Which limit the lists exceed; nil if none.
-    package static func problem(prefixes: [String], exceptions: [String]) -> String? {
-        let lengths = (prefixes + exceptions).map(\.utf8.count)
+    package static func problem(prefixes: [[UInt8]], exceptions: [[UInt8]]) -> String? {
+        let lengths = (prefixes + exceptions).map(\.count)
         if lengths.contains(0) { return "a prefix is empty" }
         if lengths.contains(where: { $0 > prefixBytesMax }) {
             return "a prefix is longer than the longest key, \(prefixBytesMax) bytes"
         }
-        guard max(prefixes.count, exceptions.count) > prefixesMax || lengths.reduce(0, +) > totalBytesMax else {
-            return nil
-        }
-        return """
-            a flush takes at most \(prefixesMax) prefixes and \(prefixesMax) exceptions, of \(totalBytesMax) bytes \
-            together; use fewer or shorter ones
-            """
+        return max(prefixes.count, exceptions.count) > prefixesMax || lengths.reduce(0, +) > totalBytesMax
+            ? limits : nil
+    }
+
+    /// The same for prefixes in UTF-8.
+    package static func problem(prefixes: [String], exceptions: [String]) -> String? {
+        problem(prefixes: prefixes.map { Array($0.utf8) }, exceptions: exceptions.map { Array($0.utf8) })
     }
 
     /// Whether it matches every key that is no session.

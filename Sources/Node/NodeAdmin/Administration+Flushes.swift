@@ -48,15 +48,18 @@ extension Administration {
             ),
             .init("after", "reads of these keys miss until clients have stored them again"),
         ]
-        return Preview(lines: lines, command: request.command, confirmation: request.tenant ?? nodeSettings.clusterName)
+        var preview = Preview(lines: lines, command: request.command)
+        preview.confirmation = request.tenant ?? nodeSettings.clusterName
+        preview.estimatedItems = estimate?.total.map { Int($0.rounded()) }
+        return preview
     }
 
     /// Nil below cluster version 5.
     private func filter(of request: PrefixFlushRequest) -> FlushFilter? {
         guard let topology = node.shared.topology, topology.clusterVersion >= .fifth else { return nil }
         return FlushFilter(
-            prefixes: request.prefixes,
-            except: request.except,
+            prefixes: request.prefixes.map(\.bytes),
+            except: request.except.map(\.bytes),
             sparing: request.exceptSessions ? topology.sessions : .empty,
             tenant: request.tenant.map(StoredKey.number(ofTenant:))
         )

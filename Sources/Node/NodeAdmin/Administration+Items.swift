@@ -90,7 +90,7 @@ extension Administration {
 extension NamedKey {
     /// The key in the form in which nodes store it (`StoredKey`).
     var stored: [UInt8] {
-        let (bytes, number) = (Array(key.utf8), tenant.map(StoredKey.number(ofTenant:)) ?? 0)
+        let number = tenant.map(StoredKey.number(ofTenant:)) ?? 0
         return bytes.withUnsafeBytes { StoredKey.isPlain($0, tenant: number) }
             ? bytes : StoredKey.prefix(of: number) + bytes
     }

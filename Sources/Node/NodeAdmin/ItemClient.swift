@@ -33,15 +33,15 @@ struct ItemClient: Sendable {
 
     private static func packet(_ request: ItemRequest, now: Now) -> [UInt8] {
         switch request {
-        case .get(let key): return packet(.get, key: key.key)
-        case .delete(let key): return packet(.delete, key: key.key)
+        case .get(let key): return packet(.get, key: key.bytes)
+        case .delete(let key): return packet(.delete, key: key.bytes)
         case .flush: return packet(.flush)
         case .set(let key, let value, let flags, let seconds):
             let moment = UInt32(clamping: now.unixMilliseconds / 1000 + UInt64(seconds))
             return packet(
                 .set,
                 extras: [flags, seconds > relativeSecondsMax ? moment : seconds],
-                key: key.key,
+                key: key.bytes,
                 value: value
             )
         }
@@ -50,19 +50,19 @@ struct ItemClient: Sendable {
     private static func packet(
         _ opcode: BinaryOpcode,
         extras: [UInt32] = [],
-        key: String = "",
+        key: [UInt8] = [],
         value: [UInt8] = []
     ) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 0)
         BinaryHeader(
             magic: BinaryHeader.requestMagic,
             opcode: opcode.rawValue,
-            keyLength: UInt16(key.utf8.count),
+            keyLength: UInt16(key.count),
             extrasLength: UInt8(4 * extras.count),
-            bodyLength: UInt32(4 * extras.count + key.utf8.count + value.count)
+            bodyLength: UInt32(4 * extras.count + key.count + value.count)
         ).append(to: &buffer)
         for extra in extras { buffer.appendInteger(extra.byteSwapped) }
-        return buffer.array() + key.utf8 + value
+        return buffer.array() + key + value
     }
 
     private func exchange(_ packet: [UInt8]) throws(AdministrationError) -> [UInt8] {

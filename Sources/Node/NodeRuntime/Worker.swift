@@ -16,6 +16,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     static let tellMilliseconds: UInt64 = 20
     /// After how many idle seconds a connection frees its spare memory.
     static let trimSeconds: UInt64 = 10
+    /// How long a client may go on sending a request whose error has ended its connection.
+    static let lingerSeconds: UInt64 = 2
     /// How long a client may take for its TLS handshake and its login, where those are required.
     static let loginSeconds: UInt64 = 10
     /// The same including the time that its handshake waits for this node.
@@ -694,6 +696,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             connection.trimInput(silentSince: before(1))
             connection.trim(silentSince: before(Self.trimSeconds))
             if isTimed, !connection.session.isWatching { connection.close(silentSince: before(idleSeconds), self) }
+            if let start = connection.lingerStart, start.nanoseconds < before(Self.lingerSeconds) { close(connection) }
             guard connection.isStranger else { continue }
             let isSlow = connection.loginTimerStart.nanoseconds < before(Self.loginSeconds)
             if isSlow || connection.openedAt.nanoseconds < before(Self.queuedLoginSecondsMax) { close(connection) }

@@ -16,6 +16,8 @@ package struct AccessFiles: Sendable {
         package var allowsOneTenantOnly = false
         /// Set if other hosts are served only because every client must log in.
         var forbidsDefaultUser = false
+        /// See `NodeSettings.loginBytesMax`.
+        var loginBytesMax = Int.max
         package var tokens: String?
         var gateways: String?
         var gatewayKey: String?
@@ -26,6 +28,7 @@ package struct AccessFiles: Sendable {
 
         init(_ settings: NodeSettings) {
             (users, tokens, gateways) = (settings.usersFile, settings.tokensFile, settings.gatewaysFile)
+            loginBytesMax = settings.loginBytesMax
             gatewayKey = settings.isGateway ? settings.gatewayKeyFile : nil
             if let certificate = settings.tlsCertificate, let key = settings.tlsKey {
                 clientIdentity = TLSIdentity(
@@ -129,6 +132,22 @@ package struct AccessFiles: Sendable {
         return warnings.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
     }
 
+    /// Throws if the check of a password would take more memory, and refuses such users files from now on.
+    mutating func limitLogins(to bytesMax: Int) throws(CommandError) {
+        sources.loginBytesMax = bytesMax
+        guard let path = sources.users,
+            let large = users?.credentials.first(where: { $0.password?.memoryBytes ?? 0 > bytesMax })
+        else { return }
+        throw CommandError(
+            .usage,
+            """
+            cannot use the users file \(path): a login of \(large.user.name) takes \
+            \(Readable.bytes(large.password?.memoryBytes ?? 0)), but the memory limit leaves \(Readable.bytes(bytesMax)); \
+            set the password again with 'henge user remove' and 'henge user add', or restart with a higher limit
+            """
+        )
+    }
+
     /// Takes the content of the files that have changed and can be used. Returns their paths.
     package mutating func adoptChanges() -> [String] {
         var adopted: [String] = []
@@ -158,6 +177,7 @@ package struct AccessFiles: Sendable {
                     """
                 )
             }
+            try next.limitLogins(to: sources.loginBytesMax)
             if sources.allowsOneTenantOnly, Set(next.users?.credentials.map(\.user.tenant) ?? []).count > 1 {
                 throw CommandError(
                     .usage,

@@ -50,8 +50,9 @@ package struct StartPlan {
             try Self.requireNoDiskFlag(ofWitness: resolved)
             let logger = logger ?? Logger(label: "henge") { _ in SwiftLogNoOpLogHandler() }
             let keyRing = try ClusterSecurity.keyRing(in: directory, given, logger)
-            settings = try ClusterSecurity.settings(given.isWitness ? given.reducedToWitness : given, keyRing, logger)
-            access = try AccessFiles(settings, listener: defaultListener)
+            let used = given.isWitness ? given.reducedToWitness : given
+            let secured = try ClusterSecurity.settings(used, keyRing, logger)
+            (settings, access) = try Self.readAccessFiles(secured, listener: defaultListener, logger)
             // A witness follows the nodes whose file it shares.
             given.clusterListen = settings.clusterListen
             var live = RunningSettings.live(settings, resolved, access)
@@ -76,6 +77,24 @@ package struct StartPlan {
             throw CommandError(.usage, "two listeners are set to \(place.name): change one of them")
         }
         try PathClaims(settings, pidFile: resolved.pidFile).check(logger: logger)
+    }
+
+    /// Returns the files, and the settings with room for the logins of their users.
+    private static func readAccessFiles(
+        _ given: NodeSettings,
+        listener: DefaultListener?,
+        _ logger: Logger
+    ) throws(CommandError) -> (NodeSettings, AccessFiles) {
+        var (settings, access) = (given, try AccessFiles(given, listener: listener))
+        settings.makeRoomForLogins(of: access.users?.loginBytes ?? 0)
+        try access.limitLogins(to: settings.loginBytesMax)
+        if case let bytes = settings.withheldBytes - given.withheldBytes, bytes > 0 {
+            logger.warning(
+                "the store leaves memory to large password hashes; 'henge user remove' and 'henge user add' replace them",
+                metadata: ["memory": "\(bytes >> 20)MiB"]
+            )
+        }
+        return (settings, access)
     }
 
     /// A witness may share a settings file with nodes that have a disk tier, but a flag is meant for this process.

@@ -51,7 +51,7 @@ package enum LogLine {
         let isPlain =
             !text.isEmpty
             && text.unicodeScalars.allSatisfy {
-                $0.value > 0x20 && $0.value != 0x7f && $0 != "\"" && $0 != "=" && $0 != "\\"
+                $0.value > 0x20 && !(0x7f...0x9f).contains($0.value) && $0 != "\"" && $0 != "=" && $0 != "\\"
             }
         return isPlain && !always ? text : "\"" + escaped(text, quotes: true) + "\""
     }

@@ -15,7 +15,7 @@ import SystemdSupport
 @main
 enum Main {
     static func main() async {
-        var arguments = Array(CommandLine.arguments.dropFirst())
+        var arguments = Arguments.ofProcess
         let start: @Sendable (ResolvedSettings) async throws -> Void
         var flags: NodeFlags?
         let isServer = arguments.first == "serve" || arguments.first == "gateway"

@@ -111,6 +111,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case certificatesKept
     /// The nodes do not allow this request with the gateway's key.
     case gatewayDenied
+    /// A line beyond its limit; sent before the connection is closed.
+    case lineTooLong
 
     /// The line, line end included.
     public var line: StaticString {
@@ -163,6 +165,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .loginTooLong: "CLIENT_ERROR auth token too long\r\n"
         // Worded unlike memcached's, which clients match.
         case .flushDelayNotAllowed: "CLIENT_ERROR flush_all takes no delay where several share the cache\r\n"
+        case .lineTooLong: "CLIENT_ERROR line too long; send fewer or shorter arguments\r\n"
         case .certificatesKept: "SERVER_ERROR the certificate stays as it was; the log says why\r\n"
         case .noPrimary: "SERVER_ERROR no node holds this key now; try again\r\n"
         case .nodeLost: "SERVER_ERROR a node was lost; the command may have taken effect\r\n"
@@ -191,7 +194,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
             .metadumpNotAllowed, .keyDumpNotAllowed, .metadumpPipelined, .keyDumpPipelined, .badClass,
             .crawlerSleepTooLong, .tooManyFlags, .invalidFlag, .duplicateFlag, .undecodableKey, .badToken,
             .invalidInitial, .invalidMetaDelta, .invalidOrDuplicateFlag, .invalidSetMode, .invalidArithmeticMode,
-            .opaqueTooLong, .flushDelayNotAllowed, .watchTopicsUnsupported:
+            .opaqueTooLong, .flushDelayNotAllowed, .watchTopicsUnsupported, .lineTooLong:
             .invalidArguments
         }
     }

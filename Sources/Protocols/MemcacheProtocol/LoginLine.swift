@@ -20,7 +20,7 @@ package enum LoginLine: Hashable {
     /// Reads the front of what a client sent.
     package init(_ bytes: UnsafeRawBufferPointer) {
         guard let end = bytes.prefix(ProtocolLimits.lineBytesMax + 1).firstIndex(of: 0x0a) else {
-            self = bytes.count > ProtocolLimits.lineBytesMax ? .close : .needMore
+            self = bytes.count > ProtocolLimits.lineBytesMax ? .refused(.lineTooLong, consumed: bytes.count) : .needMore
             return
         }
         let consumed = end + 1

@@ -6,12 +6,12 @@ public enum ProtocolLimits {
     /// The longest key, in bytes.
     public static let keyBytesMax = 250
 
-    /// The longest line but `get` and `gets`, in bytes before its newline. Longer closes the connection.
+    /// The longest line but that of a retrieval, in bytes before its newline. Longer closes the connection.
     public static let lineBytesMax = 2048
 
-    /// The longest `get` or `gets` line, in bytes before its newline: 66,000 of the longest keys.
+    /// The longest line of `get`, `gets`, `gat` and `gats`, in bytes before its newline: 66,000 of the longest keys.
     ///
-    /// memcached has no such limit and lets one client fill its memory. Longer closes the connection.
+    /// memcached has no such limit for `get` and lets one client fill its memory. Longer closes the connection.
     public static let keysLineBytesMax = 16_777_216
 
     /// memcached accepts this many spaces before the `get` of a line longer than `lineBytesMax`.

@@ -50,7 +50,7 @@ public struct RequestParser: Sendable {
     /// - Parameters:
     ///   - itemBytesMax: The largest item, in bytes, with memcached's overhead; a larger one is refused before its
     ///     value is read. A connection's buffer grows to this and a line.
-    ///   - keysLineBytesMax: The longest line of get and gets, in bytes.
+    ///   - keysLineBytesMax: The longest line of get, gets, gat and gats, in bytes.
     public init(
         itemBytesMax: Int = ProtocolLimits.itemBytesMax,
         keysLineBytesMax: Int = ProtocolLimits.keysLineBytesMax
@@ -121,16 +121,21 @@ public struct RequestParser: Sendable {
         let searchStart = min(scannedCount, bytes.count)
         guard let newline = memchr(base + searchStart, 0x0a, bytes.count &- searchStart) else {
             scannedCount = bytes.count
-            return isLineTooLong(bytes, lineCount: bytes.count) ? framing.close() : .needMore(hint: 0)
+            return isLineTooLong(bytes, lineCount: bytes.count) ? refuseLongLine(bytes) : .needMore(hint: 0)
         }
         let lineCount = UnsafeRawPointer(newline) - base
-        if isLineTooLong(bytes, lineCount: lineCount) { return framing.close() }
+        if isLineTooLong(bytes, lineCount: lineCount) { return refuseLongLine(bytes) }
         scannedCount = 0
         let consumed = lineCount &+ 1
         // memcached wants four bytes before it looks at them.
         if consumed < 4 { return .refused(Refusal(.badCommandLine), consumed: consumed) }
         let end = bytes[lineCount &- 1] == 0x0d ? lineCount &- 1 : lineCount
         return TextRequests.parse(bytes, lineEnd: end, consumed: consumed, &request, &framing)
+    }
+
+    /// The line may declare a value, so what follows it cannot be parsed.
+    private mutating func refuseLongLine(_ bytes: UnsafeRawBufferPointer) -> ParseOutcome {
+        framing.refuseAndClose(Refusal(.lineTooLong), consumed: bytes.count)
     }
 
     /// Has the parser skip all further input.
@@ -155,6 +160,7 @@ public struct RequestParser: Sendable {
         }
         let line = LineCursor(bytes, from: 0, to: lineCount)
         let text = LineCursor.Token(start: start, end: lineCount)
-        return !line.starts(text, "get ") && !line.starts(text, "gets ")
+        return !line.starts(text, "get ") && !line.starts(text, "gets ") && !line.starts(text, "gat ")
+            && !line.starts(text, "gats ")
     }
 }

@@ -3,17 +3,21 @@ package struct NamedKey: Hashable, Sendable {
     /// The longest key that memcache clients can name, in bytes.
     package static let bytesMax = 250
 
-    package var key: String
+    package var bytes: [UInt8]
     /// The key's tenant, if any.
     package var tenant: String?
 
-    package init(_ key: String, tenant: String? = nil) {
-        self.key = key
-        self.tenant = tenant
-    }
+    package init(bytes: [UInt8], tenant: String? = nil) { (self.bytes, self.tenant) = (bytes, tenant) }
+
+    package init(_ key: String, tenant: String? = nil) { self.init(bytes: Array(key.utf8), tenant: tenant) }
+
+    /// The key as reports show it.
+    package var key: String { KeyBytes(bytes).description }
 
     /// `key=KEY&tenant=TENANT`.
-    package var query: String { Query.text([("key", key), ("tenant", tenant)]) }
+    package var query: String {
+        "key=" + Query.percentEncoded(bytes) + (tenant.map { "&" + Query.text([("tenant", $0)]) } ?? "")
+    }
 }
 
 /// A key's placement, and its metadata at each owner: the response to `GET /v1/key`.

@@ -31,6 +31,8 @@ package struct Preview: Codable, Hashable, Sendable {
     @Reported package var command: String
     /// If items may be lost, the name that must be typed to confirm: the node's, the tenant's or the cluster's.
     package var confirmation: String?
+    /// For a flush by prefix: how many items match, by a sample. Nil if the sample cannot tell.
+    package var estimatedItems: Int?
 
     package init(lines: [Line] = [], refusal: String? = nil, command: String, confirmation: String? = nil) {
         self.lines = lines

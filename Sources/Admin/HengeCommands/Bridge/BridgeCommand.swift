@@ -143,8 +143,14 @@ struct BridgeCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "finish",
             abstract: "Stop moving keys. Items that have not moved are lost.",
-            discussion: "Name all bridges of the pool. Refused unless they move in the same direction."
+            discussion: """
+                Name all bridges of the pool. Refused unless they move in the same direction. While items may remain, \
+                it asks for confirmation; pass --yes when not on a terminal.
+                """
         )
+
+        /// A bridge counts the old server's items anew after a switch.
+        private static let recountAttempts = 4
 
         @OptionGroup var bridges: BridgeList
         @Flag(name: .shortAndLong, help: "skip the confirmation prompt") var yes = false
@@ -159,11 +165,31 @@ struct BridgeCommand: ParsableCommand {
                     "only some bridges serve from Henge; run 'switch' for \(names), or 'back' for the others"
                 )
             }
-            if !yes, context.isTerminal, entries.contains(where: { $0.report.phase.hasPrefix("to-") }) {
-                context.show(BridgeText.lines(entries.map(\.report), columns: context.size().columns))
-                try Confirmation.ask("Give up the items that have not moved?", in: context)
-            }
+            if !yes { try await confirmLoss(at: entries, in: context) }
             return try await take(BridgeStepRequest("finish"), at: switched(entries), in: context)
+        }
+
+        /// Throws unless every item has moved, or the operator gives up the rest.
+        private func confirmLoss(at entries: [BridgeList.Entry], in context: CommandContext) async throws {
+            var reports = entries.map(\.report)
+            for _ in 0..<Self.recountAttempts
+            where reports.contains(where: { $0.phase == "to-henge" && $0.itemsLeft == nil }) {
+                try await Task.sleep(for: .milliseconds(context.pollMilliseconds))
+                reports = try await bridges.contactAll(in: context).map(\.report)
+            }
+            let counts = reports.filter { $0.phase.hasPrefix("to-") }.map(\.itemsLeft)
+            guard counts.contains(where: { $0 != 0 }) else { return }
+            let count =
+                counts.contains(nil) ? "an unknown number" : Readable.count(counts.compactMap(\.self).reduce(0, +))
+            let items = "the items that have not moved (\(count))"
+            guard context.isTerminal else {
+                throw CommandError(
+                    .usage,
+                    "this gives up \(items); move those of 'henge bridge keys' first, or pass --yes when not on a terminal"
+                )
+            }
+            context.show(BridgeText.lines(reports, columns: context.size().columns))
+            try Confirmation.ask("Give up \(items)?", in: context)
         }
     }
 

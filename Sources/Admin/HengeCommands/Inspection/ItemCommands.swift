@@ -7,17 +7,18 @@ struct KeyOptions: ParsableArguments {
     @Argument(help: "the key") var key: String
     @Option(name: .long, help: ArgumentHelp("the tenant that owns the key", valueName: "TENANT")) var tenant: String?
 
-    var named: NamedKey { NamedKey(key, tenant: tenant) }
+    var named: NamedKey { NamedKey(bytes: Arguments.bytes(of: key), tenant: tenant) }
 
     func validate() throws {
-        guard (1...NamedKey.bytesMax).contains(key.utf8.count) else {
-            throw ValidationError("a key must be 1 to \(NamedKey.bytesMax) bytes long; this one is \(key.utf8.count)")
+        let count = named.bytes.count
+        guard (1...NamedKey.bytesMax).contains(count) else {
+            throw ValidationError("a key must be 1 to \(NamedKey.bytesMax) bytes long; this one is \(count)")
         }
     }
 }
 
 /// Shows a key's metadata at each of its owners.
-struct KeyView: ContextCommand {
+struct KeyView: KeyCommand {
     static let configuration = CommandConfiguration(
         commandName: "key",
         abstract: "Show a key's primary and replicas, and the item's state on each.",
@@ -39,7 +40,7 @@ struct KeyView: ContextCommand {
 }
 
 /// Reads an item.
-struct GetItem: ContextCommand {
+struct GetItem: KeyCommand {
     static let configuration = CommandConfiguration(
         commandName: "get",
         abstract: "Print the value of a key.",
@@ -66,7 +67,7 @@ struct GetItem: ContextCommand {
 }
 
 /// Writes an item.
-struct SetItem: ContextCommand {
+struct SetItem: KeyCommand {
     static let configuration = CommandConfiguration(commandName: "set", abstract: "Store a value under a key.")
 
     @OptionGroup var key: KeyOptions
@@ -82,14 +83,14 @@ struct SetItem: ContextCommand {
             throw CommandError(.usage, "--ttl: '\(ttl)' is not a duration such as 30s, 5m or 1h")
         }
         if value == nil, context.isInputTerminal { context.remark("type the value, then press Ctrl-D") }
-        let bytes = try value.map { Array($0.utf8) } ?? context.readInput(HTTPClient.bodyBytesMax)
+        let bytes = try value.map(Arguments.bytes) ?? context.readInput(HTTPClient.bodyBytesMax)
         try await client.admin(in: context).set(key.named, to: bytes, flags: flags, seconds: seconds)
         return .done
     }
 }
 
 /// Deletes an item.
-struct DeleteItem: ContextCommand {
+struct DeleteItem: KeyCommand {
     static let configuration = CommandConfiguration(
         commandName: "del",
         abstract: "Delete a key.",

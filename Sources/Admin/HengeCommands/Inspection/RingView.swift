@@ -3,7 +3,7 @@ import ArgumentParser
 import ClusterCore
 
 /// Shows who owns how much of the ring.
-struct RingView: ContextCommand {
+struct RingView: KeyCommand {
     static let configuration = CommandConfiguration(
         commandName: "ring",
         abstract: "Show how slices are distributed across nodes, or which nodes store a key."
@@ -16,7 +16,8 @@ struct RingView: ContextCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         if tenant != nil, key == nil { throw CommandError(.usage, "--tenant requires --key") }
-        let report = try await client.admin(in: context).ring(key: key.map { NamedKey($0, tenant: tenant) })
+        let named = key.map { NamedKey(bytes: Arguments.bytes(of: $0), tenant: tenant) }
+        let report = try await client.admin(in: context).ring(key: named)
         try context.show(report, as: output) { RingText.lines(report, columns: $0) }
         return .done
     }

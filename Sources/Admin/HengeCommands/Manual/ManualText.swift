@@ -70,7 +70,7 @@ enum ManualText {
 
         Files may be UTF-8, or UTF-16 with a byte order mark, with either line ending. A relative path to a key, \
         users, tokens or certificate file starts at the working directory if the file is there, and otherwise at the \
-        settings file's directory.
+        settings file's directory. A settings file can have up to 1 MiB, 1,000 keys and 32 levels of nesting.
 
         Quotes and whitespace around a path are removed, and a leading '~' is the home directory. A path with other \
         quotes, a comma or a '$' is refused. But a path that starts with '/', or that already holds a node's data, is \
@@ -95,13 +95,15 @@ enum ManualText {
         the socket has full access. Over TCP, a request needs a token with at least the role that is listed for its \
         route, sent as 'Authorization: Bearer TOKEN'. The roles, from least to most access, are 'read', 'operate' and \
         'admin'. A request from a loopback address has the role 'read' without a token. With 'admin.insecure', so \
-        does any other request, except for routes that reveal cache keys.
+        does any other request. Routes that reveal cache keys need a token, except on loopback at a node whose items \
+        every local user can read. Only the role 'admin' sees the session ids in those keys.
 
         The address in 'admin.metrics-listen' serves only '/livez', '/readyz', '/version' and '/metrics', and needs \
         no token.
 
         Responses are JSON, except for '/livez', '/readyz', '/metrics', item values and the event stream. Requests \
-        that change the cluster take a JSON body with 'Content-Type: application/json'. Errors are RFC 9457 problem \
+        that change the cluster take a JSON body with 'Content-Type: application/json'. Those, and requests for \
+        values, are refused with status 400 if a field or parameter is unknown or null. Errors are RFC 9457 problem \
         documents.
         """
 

@@ -105,7 +105,7 @@ struct Drain: ContextCommand {
             case .table where context.isOutputTerminal:
                 // A line that is too long would wrap, and the next update would not erase all of it.
                 let line = Line(TaskText.title(task) + "  " + TaskText.progress(task))
-                context.output("\r\u{1b}[K" + line.cut(to: context.size().columns - 1).text)
+                context.draw("\r\u{1b}[K" + line.cut(to: context.size().columns - 1).text)
             case .table:
                 guard isDue else { return }
                 context.output(TaskText.logfmt(task) + "\n")
@@ -121,7 +121,7 @@ struct Drain: ContextCommand {
             switch output {
             case .json: context.output(try JSONText.render(final))
             case .table where context.isOutputTerminal:
-                context.output("\r\u{1b}[K")
+                context.draw("\r\u{1b}[K")
                 guard state == .done else { return }
                 let size = task.$bytes.map { ", " + Readable.bytes($0) } ?? ""
                 let text =

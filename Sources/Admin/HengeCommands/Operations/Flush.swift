@@ -3,11 +3,17 @@ import AdminServer
 import ArgumentParser
 
 /// Drops all items, or those with certain prefixes.
-struct Flush: ContextCommand {
+struct Flush: KeyCommand {
     static let configuration = CommandConfiguration(
         commandName: "flush",
         abstract: "Delete all items in the cluster, those of one tenant, or those with a prefix.",
-        discussion: "Shows what will be deleted and asks for confirmation. Pass --yes when not on a terminal."
+        discussion: """
+            Shows what will be deleted and asks for confirmation. Pass --yes when not on a terminal. A flush by prefix \
+            reports an estimate of the items that matched.
+
+            Repeat --prefix or --except for each prefix. If a prefix itself has a comma or a space, put a backslash \
+            before that.
+            """
     )
 
     @Option(name: .long, help: ArgumentHelp("delete only keys that begin with this; repeatable", valueName: "PREFIX"))
@@ -19,15 +25,39 @@ struct Flush: ContextCommand {
     @OptionGroup var client: ClientOptions
     @OptionGroup var operation: OperationOptions
 
+    /// The output in JSON; empty for a flush of all keys.
+    private struct Outcome: Encodable {
+        var estimatedItems: Int?
+        var estimate: String?
+    }
+
     /// Nil for a flush of all keys.
-    private var byPrefix: PrefixFlushRequest? {
+    private func prefixRequest() throws -> PrefixFlushRequest? {
         guard !prefix.isEmpty || !except.isEmpty || exceptSessions else { return nil }
-        return PrefixFlushRequest(prefixes: prefix, except: except, exceptSessions: exceptSessions, tenant: tenant)
+        return PrefixFlushRequest(
+            prefixes: try prefix.map { try Self.prefix($0, of: "--prefix") },
+            except: try except.map { try Self.prefix($0, of: "--except") },
+            exceptSessions: exceptSessions,
+            tenant: tenant
+        )
+    }
+
+    private static func prefix(_ argument: String, of option: String) throws(CommandError) -> KeyBytes {
+        let bytes = Arguments.bytes(of: argument)
+        if let prefix = KeyBytes(prefixArgument: bytes) { return prefix }
+        throw CommandError(
+            .usage,
+            """
+            \(option) '\(KeyBytes(bytes))' looks like a list: repeat \(option) for each prefix, or put a backslash \
+            before a comma or space that is part of the keys
+            """
+        )
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         // An empty name, as from an unset shell variable, must not flush all tenants.
         if tenant == "" { throw CommandError(.usage, "--tenant: the name is empty") }
+        let byPrefix = try prefixRequest()
         if let problem = byPrefix?.problem { throw CommandError(.usage, problem) }
         let items = (byPrefix ?? PrefixFlushRequest(tenant: tenant)).items
         guard operation.yes || operation.dryRun || operation.asks(in: context) else {
@@ -42,11 +72,22 @@ struct Flush: ContextCommand {
             }
         }
         guard isApproved else { return .done }
-        let report =
-            if let byPrefix { try await flush(byPrefix, at: asked, in: context) } else {
-                try await asked.flush(tenant: tenant)
-            }
-        try context.show(report, as: operation.output) { Line.sentence("deleted \(items)", columns: $0) }
+        var outcome = Outcome()
+        if let byPrefix {
+            // The estimate is a sample, so the flush does not depend on it.
+            let preview = try? await asked.preview(byPrefix)
+            outcome.estimatedItems = preview?.estimatedItems
+            outcome.estimate = preview?.lines.first { $0.label == "items" }?.text ?? "unknown"
+            _ = try await flush(byPrefix, at: asked, in: context)
+        } else {
+            _ = try await asked.flush(tenant: tenant)
+        }
+        try context.show(outcome, as: operation.output) {
+            Line.sentence("deleted \(items)" + (outcome.estimate.map { ": \($0)" } ?? ""), columns: $0)
+        }
+        if outcome.estimatedItems == 0, !prefix.isEmpty {
+            context.remark("warning: no key in the sample matched; 'henge memory' shows how the keys begin")
+        }
         return .done
     }
 

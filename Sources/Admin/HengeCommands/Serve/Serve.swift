@@ -27,7 +27,7 @@ struct Serve: ContextCommand {
 
     static func run(_ flags: NodeFlags, in context: CommandContext) async throws -> ExitStatus {
         let resolved = try flags.resolve(in: context)
-        for warning in resolved.warnings { context.complain("henge: warning: \(warning)\n") }
+        for warning in resolved.warnings { context.remarkUnwrapped("warning: \(warning)") }
         try await context.start(resolved)
         return .done
     }
@@ -74,10 +74,10 @@ struct Config: ParsableCommand {
                 for warning in resolved.warnings
                     + unknown.map({ "\($0.key): '\($0.host)' does not currently resolve on this machine" })
                 {
-                    context.complain("henge: warning: \(warning)\n")
+                    context.remarkUnwrapped("warning: \(warning)")
                 }
             }
-            for fault in faults { context.complain("henge: \(fault)\n") }
+            for fault in faults { context.remarkUnwrapped("\(fault)") }
             if faults.isEmpty { context.output("\(file): ok\n") }
             return faults.isEmpty ? .done : .usage
         }
@@ -108,9 +108,9 @@ struct Config: ParsableCommand {
             do {
                 resolved = try context.predictStart(resolved)
             } catch {
-                context.complain("henge: warning: \(error)\n")
+                context.remarkUnwrapped("warning: \(error)")
             }
-            for warning in resolved.warnings { context.complain("henge: warning: \(warning)\n") }
+            for warning in resolved.warnings { context.remarkUnwrapped("warning: \(warning)") }
             context.output(resolved.printed())
             return .done
         }

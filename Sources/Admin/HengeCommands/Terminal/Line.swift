@@ -58,7 +58,7 @@ extension CommandContext {
 
     var isTerminalDumb: Bool { environment["TERM"] == "dumb" }
 
-    func show(_ lines: [Line]) { output(lines.rendered(inColour: isInColour)) }
+    func show(_ lines: [Line]) { draw(lines.rendered(inColour: isInColour)) }
 
     /// Prints a report as JSON, or as lines that fit the terminal's width.
     func show(_ report: some Encodable, as form: OutputForm, lines: (_ columns: Int) -> [Line]) throws(CommandError) {
@@ -67,6 +67,9 @@ extension CommandContext {
         case .table: show(lines(size().columns))
         }
     }
+
+    /// Prints a message to standard error, on one line.
+    func remarkUnwrapped(_ text: String) { complain("henge: \(PlainText.safe(text))\n") }
 
     /// Prints a message to standard error. It is wrapped only on a terminal.
     package func remark(_ text: String) {

@@ -96,6 +96,6 @@ struct LiveScreen {
             let erase = PlainText.width(line.text) < columns ? "\u{1b}[K" : ""
             return "\u{1b}[\(row + 1)H" + line.rendered(inColour: context.isInColour) + erase
         }
-        context.output(picture.joined())
+        context.draw(picture.joined())
     }
 }

@@ -7,15 +7,21 @@ package enum PlainText {
     ]
 
     /// Keys and names are untrusted, so characters that could control a terminal or reorder text are shown as `?`.
-    package static func safe(_ text: String) -> String {
+    package static func safe(_ text: String) -> String { replacingControls(in: text) { _ in "?" } }
+
+    /// The same for output with line feeds and tabs.
+    static func safeLines(_ text: String) -> String {
+        replacingControls(in: text) { $0 == "\n" || $0 == "\t" ? String($0) : "?" }
+    }
+
+    static func replacingControls(in text: String, with replacement: (Unicode.Scalar) -> String) -> String {
         if text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f }) { return text }
-        let scalars = text.unicodeScalars.map { scalar -> Unicode.Scalar in
+        return text.unicodeScalars.reduce(into: "") { result, scalar in
             switch scalar.properties.generalCategory {
-            case .control, .format, .lineSeparator, .paragraphSeparator: "?"
-            default: scalar
+            case .control, .format, .lineSeparator, .paragraphSeparator: result += replacement(scalar)
+            default: result.unicodeScalars.append(scalar)
             }
         }
-        return String(String.UnicodeScalarView(scalars))
     }
 
     static func width(_ text: String) -> Int { text.unicodeScalars.reduce(0) { $0 + width($1) } }

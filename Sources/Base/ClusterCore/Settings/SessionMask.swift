@@ -4,6 +4,8 @@ package struct SessionMask: Sendable {
     package static let mark = Array("...".utf8)
     /// The shortest words that count as ids: of letters and digits, and of hexadecimal digits and dashes, as a UUID.
     private static let (wordBytesMin, uuidBytesMin) = (20, 32)
+    /// The same for a prefix, which has only the start of an id.
+    private static let partBytesMin = 8
     /// How much of such a word stays, so that keys can be told apart.
     private static let keptBytes = 4
 
@@ -32,16 +34,30 @@ package struct SessionMask: Sendable {
         var bytes = Array(name.utf8)
         if let start = bytes.withUnsafeBytes({ idStart(in: $0) }) { bytes = bytes[..<start] + Self.mark }
         Self.shortenWords(in: &bytes, bytesMin: Self.uuidBytesMin) { Self.isHexadecimal($0) || $0 == UInt8(ascii: "-") }
-        Self.shortenWords(in: &bytes, bytesMin: Self.wordBytesMin) { Self.isDigit($0) || Self.isLetter($0) }
+        Self.shortenWords(in: &bytes, bytesMin: Self.wordBytesMin, of: Self.isAlphanumeric)
         return String(decoding: bytes, as: UTF8.self)
     }
 
+    /// Whether a prefix may have more than the first few characters of an id.
+    package func mayBeginID(_ prefix: String) -> Bool {
+        masked(prefix) != prefix
+            || !Self.ids(in: Array(prefix.utf8), bytesMin: Self.partBytesMin, of: Self.isAlphanumeric).isEmpty
+    }
+
     private static func shortenWords(in bytes: inout [UInt8], bytesMin: Int, of isPart: (UInt8) -> Bool) {
-        for word in bytes.split(whereSeparator: { !isPart($0) }).reversed()
-        where word.count >= bytesMin && word.contains(where: isDigit) && word.contains(where: isLetter) {
-            bytes.replaceSubrange(word.indices.dropFirst(keptBytes), with: mark)
+        for id in ids(in: bytes, bytesMin: bytesMin, of: isPart).reversed() {
+            bytes.replaceSubrange(id.dropFirst(keptBytes), with: mark)
         }
     }
+
+    /// The places of the long words that have both digits and letters.
+    private static func ids(in bytes: [UInt8], bytesMin: Int, of isPart: (UInt8) -> Bool) -> [Range<Int>] {
+        bytes.split { !isPart($0) }
+            .filter { $0.count >= bytesMin && $0.contains(where: isDigit) && $0.contains(where: isLetter) }
+            .map(\.indices)
+    }
+
+    private static func isAlphanumeric(_ byte: UInt8) -> Bool { isDigit(byte) || isLetter(byte) }
 
     private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
 

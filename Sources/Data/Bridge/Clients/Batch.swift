@@ -100,9 +100,9 @@ extension Request {
         case .gat, .gats, .increment, .decrement: [.read, .write]
         case .set, .add, .replace, .append, .prepend, .cas, .touch, .delete: .write
         case .flushAll: .flush
-        case .crawler: .list
-        // Some groups of statistics show keys.
-        case .stats: keysLength > 0 ? .list : []
+        // Keys can be session ids, which are worth as much as values. Some groups of statistics show keys.
+        case .crawler: [.list, .read]
+        case .stats: keysLength > 0 ? [.list, .read] : []
         case .verbosity, .cacheMemoryLimit, .refreshCertificates: .all
         case .version, .quit, .noop, .shutdown, .configuration, .mechanisms, .authenticate, .watch: []
         }

@@ -284,7 +284,7 @@ final class Session {
             reply { ResponseWriter.status(.version, to: &$0) }
             return .consumed(count)
         case (_, .refused(let error, let count)):
-            refuse(Refusal(error, closes: error == .loginTooLong))
+            refuse(Refusal(error, closes: error == .loginTooLong || error == .lineTooLong))
             return .consumed(count)
         default:
             state = .ending

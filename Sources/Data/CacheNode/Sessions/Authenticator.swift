@@ -316,8 +316,8 @@ struct Authenticator: ~Copyable {
             return consumed
         case .refused(let error, let consumed):
             session.write { ResponseWriter.error(error, to: &$0) }
-            // Its value would be read as lines.
-            if error == .loginTooLong { session.isClosing = true }
+            // The rest of the request would be read as lines.
+            if error == .loginTooLong || error == .lineTooLong { session.closeWithinRequest() }
             return consumed
         case .quit, .close:
             session.isClosing = true

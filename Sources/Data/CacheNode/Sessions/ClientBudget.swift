@@ -79,6 +79,11 @@ struct ClientBudget {
     /// Input can turn passive, so the total counts too, unless nothing is left that would free any.
     private var hasInputRoom: Bool { hasActiveRoom && (totalBytes < limits.clientBytes || activeBytes == 0) }
 
+    /// A line without an end cannot grow beyond this: its memory, a power of two, would take all the room for input.
+    var lineBytesMax: Int {
+        1 << (Int.bitWidth - (max(limits.clientBytes / 2, 2 * limits.smallBytes) - 1).leadingZeroBitCount)
+    }
+
     /// When `findStalled` has something to do.
     @inline(__always)
     var nextCheck: Instant { hasWaiting ? checkAt : .distantFuture }

@@ -19,6 +19,7 @@ package final class ClientSession {
         fileprivate var corkedUntil: Instant?
         var waitsForRequest = false
         fileprivate var isGone = false
+        fileprivate var hasUnreadRequest = false
         /// Whether the scheduler has listed it for the shell.
         var isListed = false
         var state: SessionState
@@ -118,6 +119,11 @@ package final class ClientSession {
         get { storage.pointee.state.isClosing }
         set { storage.pointee.state.isClosing = newValue }
     }
+
+    /// Whether it closes with an error about a request that the client may still be sending.
+    package var hasUnreadRequest: Bool { storage.pointee.hasUnreadRequest }
+
+    func closeWithinRequest() { (storage.pointee.state.isClosing, storage.pointee.hasUnreadRequest) = (true, true) }
 
     /// The connection is gone; what arrives for it is dropped.
     package internal(set) var isGone: Bool {

@@ -123,6 +123,10 @@ struct SessionDispatcher: ~Copyable {
             consumed = filled.consumed
             switch filled.step {
             case nil: break
+            case .needMore(hint: 0) where bytes.count &- consumed >= responder.budget.lineBytesMax:
+                session.write { ResponseWriter.error(.lineTooLong, to: &$0) }
+                session.closeWithinRequest()
+                return bytes.count
             case .needMore(let hint):
                 // The length of a line is unknown until its end, so it gets memory in powers of two.
                 wanted = hint > 0 ? hint : 1 &<< (Int.bitWidth &- (bytes.count &- consumed).leadingZeroBitCount)
@@ -134,7 +138,7 @@ struct SessionDispatcher: ~Copyable {
                 if refusal.error == .objectTooLarge { responder.counts(of: session).pointee.tooLarge += 1 }
                 if !refusal.quiet { session.write { ErrorReplies.write(refusal.error, refusal.style, to: &$0) } }
                 if refusal.closes {
-                    storage.pointee.state.isClosing = true
+                    session.closeWithinRequest()
                     return bytes.count
                 }
             case .refusedStore(let request, let count):

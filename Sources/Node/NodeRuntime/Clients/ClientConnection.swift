@@ -54,6 +54,8 @@ final class ClientConnection: EventHandler {
     let openedAt: Instant
     /// When its TLS handshake last waited for this node, or `openedAt`. The client's time to log in counts from here.
     private(set) var loginTimerStart: Instant
+    /// When its last reply was sent; nil unless it waits for the client to close. See `linger`.
+    private(set) var lingerStart: Instant?
     /// The users file does not admit the client any more: it is closed between requests.
     var mustLeave = false
     /// Whether a first users file disconnects this client.
@@ -121,6 +123,7 @@ final class ClientConnection: EventHandler {
 
     private func ready(_ events: Ready, _ worker: Worker) {
         guard !isClosed else { return }
+        if lingerStart != nil { return linger(worker) }
         if events.contains(.error) || (events.contains(.hangup) && !events.contains(.readable)) {
             return shutDown(worker)
         }
@@ -247,7 +250,9 @@ final class ClientConnection: EventHandler {
     /// Resumes the previous iteration's work: first the buffered input, then the socket.
     func goOn(_ worker: Worker) {
         guard !isClosed, !worker.isPaused else { return }
-        if session.wantsResume {
+        if lingerStart != nil {
+            linger(worker)
+        } else if session.wantsResume {
             take(input, from: 0, isFresh: false, worker)
         } else if isReadable, mayRead {
             read(worker, isClosing: true)
@@ -311,11 +316,27 @@ final class ClientConnection: EventHandler {
             session.isClosing || isAtEnd || mustLeave
                 || (isStopping && !((isReadable || !input.pointee.isEmpty) && hasClientClosed))
         {
-            worker.close(self)
-            return
+            return session.hasUnreadRequest && !isStopping ? linger(worker) : worker.close(self)
         }
         // A full session waits for other nodes, whose responses trigger another flush.
         if session.wantsResume ? session.hasRoom : isReadable && mayRead { worker.goOnLater(self) }
+    }
+
+    /// Ends the output, and drops the input until the client closes. A close with unread input resets the connection, and
+    /// a client that is still sending would never read its error.
+    @inline(never)
+    private func linger(_ worker: Worker) {
+        if lingerStart == nil {
+            lingerStart = worker.loop.now.instant
+            tls?.close(descriptor)
+            shutdown(descriptor, Int32(SHUT_WR))
+        }
+        var dropped = ByteBuffer(capacity: Self.readBytesMax)
+        switch Socket.receive(descriptor, into: &dropped, max: Self.readBytesMax) {
+        case .bytes: worker.goOnLater(self)
+        case .wouldBlock: break
+        case .closed, .failed: worker.close(self)
+        }
     }
 
     /// Ends the connection for the client, and closes it when the session has taken the requests that have arrived.

@@ -62,6 +62,10 @@ private struct Flush<Tag> {
     var inquiries: [Inquiry] = []
     /// The slices that another node has requested and that are not processed yet, in reverse order.
     var queue: [SliceEpoch] = []
+    /// Where the pass over this node's `missing` slices continues in the next iteration; 0 between passes.
+    var nextSlice = 0
+    /// While that pass goes on, other primaries are not asked again before this time.
+    var nextInquiry = Instant(nanoseconds: 0)
     /// Whether a slice has had too many rules for it.
     var hasAwaitedSweep = false
 
@@ -101,10 +105,14 @@ private struct Flush<Tag> {
             queue.removeLast()
             budget -= run(next.slice, epoch: next.epoch, shards, worker: worker, &turn)
         }
+        let start = exchange(&nextSlice, with: 0)
         guard missingCount > 0 else { return false }
-        for slice in 0..<Slice.count where slices[slice] == .missing {
+        for slice in start..<Slice.count where slices[slice] == .missing {
             guard routes.role(in: slice) == .primary else { continue }
-            if budget <= 0 { return true }
+            if budget <= 0 {
+                nextSlice = slice
+                return true
+            }
             budget -= run(slice, shards, worker: worker, &turn)
         }
         return false
@@ -249,7 +257,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
             var isLeft = false
             if turn.now.instant < flushes[index].deadline {
                 isLeft = flushes[index].run(shards, routes, worker: worker, &turn)
-                ask(index, routes, &turn)
+                if !isLeft || flushes[index].nextInquiry <= turn.now.instant { ask(index, routes, &turn) }
             }
             // In an outage it fails as soon as the primaries within reach have been asked.
             if routes.hasOutage, !isLeft, case .client = flushes[index].requester {
@@ -268,6 +276,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     /// Sends each other primary one request for all of its missing slices.
     private mutating func ask(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn) {
         guard flushes[index].missingCount > 0 else { return }
+        flushes[index].nextInquiry = turn.now.instant.advanced(byMilliseconds: Flush<Tag>.retryMilliseconds)
         let topology = routes.topology
         var slices: [PeerNumber: [Int]] = [:]
         for slice in 0..<Slice.count where flushes[index].slices[slice] == .missing {
