@@ -65,8 +65,25 @@ class DropInTest(ClusterTest):
         listed = talk.ask("lru_crawler mgdump all", end="EN").split()
         self.assertEqual(sorted(word for word in listed if word.startswith("key:")), KEYS)
 
-    def test_short_cas_values_serve_the_present_meta_memcache(self) -> None:
-        first, second, _ = self.cluster(arguments=("--cas-bits", "32")).nodes
+    def test_cas_values_are_short_by_default_and_take_no_memory(self) -> None:
+        def measure(*arguments: str) -> tuple[set[bool], str]:
+            cluster = self.cluster(1, arguments=arguments)
+            talk = self.talk(cluster.nodes[0])
+            uniques = [int(talk.ask(f"ms {key} 1 c\r\n1").split(" c")[1]) for key in KEYS]
+            uniques += [int(talk.ask(f"ma {key} c").split(" c")[1]) for key in KEYS]
+            statistics = dict(line.split()[1:3] for line in talk.ask("stats", end="END").splitlines()[:-1])
+            cluster.run("restart", via="n1").check_returncode()
+            self.assertEqual(talk.ask(f"touch {KEYS[-1]} 100"), "TOUCHED")
+            for key, unique in zip(KEYS[-2:], uniques[-2:], strict=True):
+                self.assertEqual([talk.ask(f"ms {key} 1 C{unique}\r\n3") for _ in range(2)], ["HD", "EX"])
+            return {unique < 2**32 for unique in uniques}, statistics["bytes"]
+
+        are_short, stored_bytes = measure("--cas-bits", "64")
+        self.assertEqual(are_short, {False})
+        self.assertEqual(measure(), ({True}, stored_bytes))
+
+    def test_the_present_meta_memcache_can_use_cas(self) -> None:
+        first, second, _ = self.cluster().nodes
         command = [
             TOP / ".build/meta-memcache/bin/python",
             "-c",

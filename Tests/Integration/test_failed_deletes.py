@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import contextlib
+import pathlib
 import signal
 import time
 from collections.abc import Iterable, Iterator
 
 import support
 from harness import nodes
-from harness.gateways import Gateway
+from harness.gateways import Gateway, add_key
 from harness.nodes import Cluster
 from released import directories
 from test_outages import PATIENCE_SECONDS, Address, OutageTest
 from test_users import PASSWORD, Talk, edit
 
 KEPT, DROPPED = "henge_pending_deletes", "henge_dropped_deletes_total"
+HASHED, FILTERED = (f'henge_summarized_deletes_total{{form="{form}"}}' for form in ("hash", "filter"))
+SMALL = ("--buffer-memory", "4M")
 # A kept delete spares an item that is not older by more than the clocks' uncertainty.
 AGE_SECONDS = 2.0
 # Longer than a failed request is retried.
@@ -53,6 +56,14 @@ class FailedDeletes(OutageTest):
 
     def assert_values(self, talk: Talk, names: Iterable[str], value: str | None) -> None:
         self.assertEqual({key: found for key in names if (found := talk.get(key)) != value}, {})
+
+    def pipeline(self, talk: Talk, requests: list[str]) -> set[str]:
+        """The first words of the replies."""
+        words: set[str] = set()
+        for start in range(0, len(requests), 200):
+            batch = "".join(f"{request}\r\n" for request in requests[start : start + 200])
+            words |= {line.split()[0] for line in talk.ask(batch + "mn", end="MN").splitlines()[:-1]}
+        return words
 
     @contextlib.contextmanager
     def outage(self, *addresses: Address, paused: tuple[str, ...] = ("n2", "n3")) -> Iterator[None]:
@@ -122,7 +133,7 @@ class FailedDeleteTest(FailedDeletes):
         time.sleep(AGE_SECONDS)
         with self.outage(self.node):
             self.assert_fail(talk, (f"set {key} 0 0 1\r\nx" for key in keys("row:" + "k" * 230, 2_500)))
-            support.await_metric(lambda: self.nodes.metrics("n1")[DROPPED], lambda count: count > 0)
+            support.await_metric(lambda: self.nodes.metrics("n1")[HASHED], lambda count: count > 0)
             self.assert_fail(talk, (f"delete {key}" for key in keys("deleted")))
         self.wait_serving(self.nodes, self.node)
         self.wait_carried_out()
@@ -186,6 +197,74 @@ class FailedDeleteTest(FailedDeletes):
         self.check_hot_restart(None)
 
     @support.long
+    def test_kept_deletes_survive_a_stop_and_spare_what_was_written_since(self) -> None:
+        self.prepare(*SMALL, workers=1)
+        self.start()
+        gateway = self.gateway(*SMALL, "--workers", "1")
+        # The locks come before and after the list is full.
+        deleted = {name: keys(f"{name}:" + "k" * 230, 3_000) for name in ("node", "gateway")}
+        locks = {name: keys(f"lock:{name}") for name in deleted}
+        stored = [key for name in deleted for key in deleted[name] + locks[name]] + keys("spared")
+        self.assertEqual(self.pipeline(self.talk(self.other), [f"ms {key} 3\r\nold" for key in stored]), {"HD"})
+        time.sleep(AGE_SECONDS)
+        with self.outage(self.node, gateway.client):
+            for name, address in (("node", self.node), ("gateway", gateway.client)):
+                requests = [f"delete {key}" for key in locks[name][:10] + deleted[name] + locks[name][10:]]
+                self.assertEqual(self.pipeline(self.talk(address), requests), {"SERVER_ERROR"})
+            self.assertGreater(gateway.metrics()[HASHED], 0)
+            self.assertEqual((gateway.close(), self.nodes.stop("n1")), (0, 0))
+        files = [directory / "kept-deletes" for directory in (gateway.data, self.nodes.node("n1").data)]
+        self.assertEqual([path.stat().st_mode & 0o777 for path in files], [0o600, 0o600])
+        other = self.talk(self.other)
+
+        def relock() -> bool:
+            return {other.set(key, "new") for key in locks["node"] + locks["gateway"]} == {"STORED"}
+
+        nodes.poll("service without n1", time.monotonic() + PATIENCE_SECONDS, relock)
+        time.sleep(AGE_SECONDS)
+        self.nodes.start("n1")
+        gateway.start()
+        self.nodes.wait_ready()
+        gateway.wait_ready()
+        for name, address in (("node", self.node), ("gateway", gateway.client)):
+            self.assertEqual(self.pipeline(self.talk(address), [f"mg {key}" for key in deleted[name]]), {"EN"})
+        self.wait_carried_out(gateway)
+        self.assertEqual(self.pipeline(other, [f"mg {key}" for key in deleted["node"] + deleted["gateway"]]), {"EN"})
+        self.assert_values(other, locks["node"] + locks["gateway"], "new")
+        self.assert_values(other, keys("spared"), "old")
+        nodes.poll("the removal of the files", time.monotonic() + 30, lambda: not any(map(pathlib.Path.exists, files)))
+
+    def test_a_damaged_file_of_kept_deletes_makes_status_advise_a_flush(self) -> None:
+        node = self.prepare().node("n1")
+        node.data.mkdir(parents=True, exist_ok=True)
+        (node.data / "kept-deletes").write_text("henge-deletes 1\n" + "x" * 100)
+        self.start()
+        self.assertEqual(self.nodes.metrics("n1")[DROPPED], 1)
+        self.wait_advice(True)
+        self.nodes.run("flush", "--yes", via="n2").check_returncode()
+        self.wait_advice(False)
+
+    @support.long
+    def test_an_overflow_drops_no_delete_and_spares_other_items(self) -> None:
+        self.prepare(*SMALL, workers=1)
+        self.start()
+        gateway = self.gateway(*SMALL, "--workers", "1")
+        for address, metrics in ((self.node, lambda: self.nodes.metrics("n1")), (gateway.client, gateway.metrics)):
+            talk, names = self.talk(address), keys(f"deleted:{address[1]}", 30_000)
+            self.assertEqual(self.pipeline(talk, [f"ms {key} 3\r\nold" for key in names + keys("spared")]), {"HD"})
+            time.sleep(AGE_SECONDS)
+            with self.outage(address):
+                self.assertEqual(self.pipeline(talk, [f"delete {key}" for key in names]), {"SERVER_ERROR"})
+                support.await_metric(lambda read=metrics: read()[KEPT], lambda count: count >= 29_990)
+                self.assertGreater(min(metrics()[HASHED], metrics()[FILTERED]), 0)
+            self.wait_serving(self.nodes, address, self.other)
+            self.assertEqual(self.pipeline(talk, [f"mg {key}" for key in names[-2_000:]]), {"EN"})
+            self.wait_carried_out(gateway)
+            self.assertEqual(self.pipeline(self.talk(self.other), [f"mg {key}" for key in names]), {"EN"})
+            self.assert_values(talk, keys("spared"), "old")
+            self.assertEqual(metrics()[DROPPED], 0)
+
+    @support.long
     def test_an_item_that_was_written_after_the_delete_survives(self) -> None:
         self.prepare()
         self.start()
@@ -229,11 +308,14 @@ class FailedDeleteTest(FailedDeletes):
                 self.assert_values(talk, keys("cart"), value)
 
     @support.long
-    def test_an_overflow_is_counted_and_status_advises_a_flush(self) -> None:
-        small = ("--buffer-memory", "4M")
-        self.prepare(*small, workers=1)
+    def test_before_cluster_version_6_an_overflow_is_counted_and_status_advises_a_flush(self) -> None:
+        directories.restore("0.6", self.prepare(*SMALL, workers=1))
+        keys_file = self.nodes.directory / "gateways"
+        key = str(add_key(support.henge, keys_file, "web"))
+        for node in self.nodes.nodes:
+            node.arguments += ("--gateways-file", str(keys_file))
         self.start()
-        gateway, names = self.gateway(*small, "--workers", "1"), keys("k" * 240, 4_000)
+        gateway, names = self.gateway(*SMALL, "--workers", "1", "--gateway-key-file", key), keys("k" * 240, 4_000)
         for address, metrics in ((self.node, lambda: self.nodes.metrics("n1")), (gateway.client, gateway.metrics)):
             with self.outage(address):
                 self.assert_fail(self.talk(address), (f"delete {key}" for key in names))

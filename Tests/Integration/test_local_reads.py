@@ -114,6 +114,31 @@ class LocalReadsTest(Gateways):
             time.sleep(0.01)
         self.assertEqual((gateway.metrics()[LOCAL], total(cluster, "henge_local_grants_total")), (before, 0))
 
+    def test_a_gateway_that_wants_every_key_leaves_a_share_to_another(self) -> None:
+        cluster = self.cluster(1, arguments=("--max-local-keys", "1024"))
+        large, small = self.gateway(cluster, *AT_ONCE, "--workers", 2), self.gateway(cluster, *AT_ONCE, name="g2")
+        greedy, modest = self.talk(large.client), self.talk(small.client)
+        many, few = (" ".join(f"{prefix}:{n}" for n in range(count)) for prefix, count in (("a", 4000), ("b", 200)))
+
+        def is_full() -> bool:
+            greedy.ask(f"get {many}", end="END")
+            return cluster.metrics("n1")['henge_local_overflows_total{limit="keys"}'] > 2000
+
+        def reads_locally() -> bool:
+            greedy.ask(f"get {many}", end="END")
+            before = small.metrics()[LOCAL]
+            for _ in range(10):
+                modest.ask(f"get {few}", end="END")
+            return small.metrics()[LOCAL] >= before + 1500
+
+        soon("a full table", is_full)
+        soon("local reads at the second gateway", reads_locally)
+        self.assertLessEqual(cluster.metrics("n1")["henge_local_keys"], 1024)
+        # The displaced keys were revoked, so the first gateway sees every write.
+        direct = self.talk(cluster.nodes[0].client)
+        self.assertEqual({direct.set(key, "v") for key in many.split()}, {"STORED"})
+        self.assertEqual(greedy.ask(f"get {many}", end="END").count("VALUE"), 4000)
+
     # On busy cores a replica answers for a late primary, and reports its own reads for `mg` with `h`.
     @support.long
     @support.quiet

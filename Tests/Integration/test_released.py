@@ -42,7 +42,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
 # Settings whose default has changed since the latest release, each with its present default as `config print` shows it,
 # for example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
-CHANGED_DEFAULTS: dict[str, str] = {"client.listen": '["127.0.0.1:11211"]'}
+CHANGED_DEFAULTS: dict[str, str] = {"client.listen": '["127.0.0.1:11211"]', "cluster.cas-bits": '"auto"'}
 # Those that had changed by the latest release. CHANGELOG.md and docs/internals/older-releases.md must name each.
 EARLIER_CHANGED_DEFAULTS = {"cluster.reads": '"nearest"', "store.compression": '"auto"'}
 # OpenSSL's X509_V_FLAG_NO_CHECK_TIME, for which Python has no name.

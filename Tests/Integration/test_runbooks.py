@@ -151,14 +151,16 @@ class NetworkFaultTest(FaultTest, NetworkTest):
 
     @support.long
     def test_runbooks_of_clients_in_an_outage(self) -> None:
-        node = self.watch(3, arguments=("--buffer-memory", "4M")).node("n1")
+        cluster = self.watch(3, arguments=("--buffer-memory", "4M"))
+        node = cluster.node("n1")
         self.kill("n2")
         self.kill("n3")
         with traffic(node, lambda client, turn: client.get("cart:1")):
             self.follow("HengeFalseMisses")
-        deletes = b"".join(b"delete cart:%d noreply\r\n" % index for index in range(20_000))
-        with socket.create_connection(node.client) as client, repeating(lambda _: client.sendall(deletes), 1):
-            self.follow("HengeDeletesDropped")
+        self.kill("n1")
+        (node.data / "kept-deletes").write_text("damaged")
+        cluster.start("n1")
+        self.follow("HengeDeletesDropped")
         self.start("n2", "n3")
         self.assert_alerts_end()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import pathlib
 import signal
 import subprocess
@@ -44,6 +45,7 @@ class Gateway:
         self.client, self.admin = places or [(HOST, number) for number in ports.free(2)]
         self.log = cluster.directory / f"{name}.log"
         self.socket = cluster.directory / f"{name}.sock"
+        self.data = cluster.directory / f"{name}.state"
         self.process: subprocess.Popen[bytes] | None = None
         self._command = [
             *("setpriv", "--pdeathsig", "KILL", *launcher, cluster.henge, "gateway", "--name", name),
@@ -69,7 +71,13 @@ class Gateway:
         """From the main thread, which the kernel's death signal follows."""
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                self._command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+                self._command,
+                # Unlike --data-dir, the gateways of all releases accept this.
+                env={**os.environ, "STATE_DIRECTORY": str(self.data)},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
             )
 
     @property

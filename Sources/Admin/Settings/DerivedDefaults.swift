@@ -14,7 +14,9 @@ struct DerivedDefaults {
     init(_ given: NodeSettings, origins: [String: SettingOrigin], memoryFile: String?, layers: SettingsLayers) {
         (settings, self.origins, self.layers) = (given, origins, layers)
         var host = layers.host
-        if origins["data-dir"] == nil { settings.dataDirectory = host.dataDirectory(forNode: settings.name) }
+        // The gateways of a host share their default name with each other, and with its node.
+        let owner = layers.isGateway ? "gateway-\(settings.name)-\(settings.adminListen.port)" : settings.name
+        if origins["data-dir"] == nil { settings.dataDirectory = host.dataDirectory(forNode: owner) }
         if settings.disk.directory != nil, !layers.isGateway { followDisk() }
         let hasMoved = (layers.memcachedFile != nil || !layers.memcachedArguments.isEmpty) && avoidCollisions()
         if let memoryFile { follow(memoryFile: memoryFile) }

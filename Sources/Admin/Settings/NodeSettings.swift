@@ -151,7 +151,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var listings = ListingScope.cluster
     package var disablesFlush = false
     package var disablesWatch = false
-    package var casBits = CASBits.long
+    package var casBits = CASBits.auto
     package var cacheAside = CacheAsideSettings()
     package var sessions = SessionPrefixes.standard
     package var reservations = Reservations()
@@ -324,6 +324,8 @@ package enum TLSVersion: String, CaseIterable, Hashable, Sendable {
 
 /// The size of CAS values.
 package enum CASBits: String, CaseIterable, Hashable, Sendable {
+    /// `short` from cluster version 6 on.
+    case auto
     case short = "32"
     case long = "64"
 }

@@ -31,10 +31,13 @@ package enum SettingsTable {
             "--data-dir",
             .text(\.dataDirectory, "DIR").asPath(.data(suffix: "/node.json")),
             group: .common,
-            roles: [.node, .witness],
             help: """
                 directory for the node's persistent state: its id and generation, the cluster log and the cluster \
                 keys; cached items are written there only with --save-on-stop
+                """,
+            gatewayHelp: """
+                directory in which a stop saves the failed deletes that are still to be carried out; each gateway needs \
+                its own (default: as for a node with the name 'gateway-NAME-ADMINPORT')
                 """,
             computedDefault: """
                 '$STATE_DIRECTORY' under systemd, '/var/lib/henge/NAME' for root, otherwise \
@@ -494,7 +497,7 @@ package enum SettingsTable {
                 \.casBits,
                 .word,
                 "BITS",
-                show: { $0.rawValue },
+                show: { $0 == .auto ? SettingField.quoted($0.rawValue) : $0.rawValue },
                 parse: { value, _ throws(SettingsError) in try value.asChoice(CASBits.self) }
             ),
             group: .cluster,
@@ -502,8 +505,8 @@ package enum SettingsTable {
             scope: .adopted,
             reload: .value,
             help: """
-                size of the CAS values of new items: 64, or 32 for libraries that cannot keep 64 bits, at 8 more \
-                bytes per item
+                size of the CAS values of new items: 32, which every library can keep, 64, which never wrap around, or \
+                'auto' for 32 from cluster version 6 on
                 """
         ),
         Setting(

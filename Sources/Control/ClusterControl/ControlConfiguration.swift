@@ -28,7 +28,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var replicas: Int?
     package var partition: PartitionPolicy?
     package var fenceDelayMilliseconds: UInt64?
-    package var hasShortUniques = false
+    /// Nil: from cluster version 6 on, where they take no memory.
+    package var hasShortUniques: Bool?
     package var cacheAside = CacheAsideSettings()
     package var sessions = SessionPrefixes.standard
     package var afterOutage = OutagePolicy.auto
@@ -90,15 +91,22 @@ package struct ControlConfiguration: Sendable {
     package init() {}
 
     /// What this node is configured with, which may differ from the cluster's settings.
-    var clusterSettings: ClusterSettings {
+    ///
+    /// - Parameter version: decides the defaults that depend on it. The result is not limited to it.
+    func clusterSettings(at version: ClusterVersion) -> ClusterSettings {
         var settings = ClusterSettings(
             replicas: changeable.replicas ?? replication.replicas,
             partition: changeable.partition ?? replication.partition,
             fenceDelayMilliseconds: changeable.fenceDelayMilliseconds ?? replication.fenceDelayMilliseconds,
-            hasShortUniques: changeable.hasShortUniques
+            hasShortUniques: changeable.hasShortUniques ?? (version >= .sixth)
         )
         (settings.sessions, settings.afterOutage) = (changeable.sessions, changeable.afterOutage)
         settings.reservations = changeable.reservations
         return settings.with(changeable.cacheAside)
+    }
+
+    /// The part of them that a cluster of that version can follow.
+    func ownSettings(at version: ClusterVersion) -> ClusterSettings {
+        clusterSettings(at: version).limited(to: version)
     }
 }

@@ -122,7 +122,7 @@ package struct ControlPlane: ~Copyable {
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
         let clusterID = local.log.table.clusterID ?? memory.clusterID
         localLog = consume local
-        let settings = profile?.settings ?? configuration.clusterSettings.limited(to: version)
+        let settings = profile?.settings ?? configuration.ownSettings(at: version)
         profiles = ProfileTracker(
             version: version,
             settings: settings,
@@ -292,11 +292,15 @@ package struct ControlPlane: ~Copyable {
         ticking.bringForward(to: now.advanced(byMilliseconds: tickMilliseconds))
     }
 
+    mutating func sendItemRules(_ call: inout ControlCall) {
+        let rules = itemRules
+        if replication.note(rules) { call.send(.itemRules(rules)) }
+    }
+
     private mutating func tick(_ call: inout ControlCall) {
         let rate = configuration.changeable.rebalanceBytesPerSecond
         if replication.noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
-        let rules = itemRules
-        if replication.note(rules) { call.send(.itemRules(rules)) }
+        sendItemRules(&call)
         let confirms = hasThreeVoters && configuration.rules.sickPrimariesKeepReplicas
         if replication.note(confirmsRemovals: confirms) { call.send(.removalsNeedConfirmation(confirms)) }
         let mode = compression

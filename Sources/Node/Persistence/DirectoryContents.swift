@@ -13,7 +13,9 @@ package struct DirectoryContents {
 
     /// The files that a node creates, replaces or deletes in its data directory.
     package static let fileNames =
-        ["node.json", "cluster.log", "keyring", "store"].flatMap { [$0, $0 + ".new"] } + [LogFile.damagedName, "lock"]
+        ["node.json", "cluster.log", "keyring", "store", KeptDeletesFile.name].flatMap { [$0, $0 + ".new"] } + [
+            LogFile.damagedName, "lock",
+        ]
 
     package let path: String
     /// The node that would start, with its next generation.

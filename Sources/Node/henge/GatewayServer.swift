@@ -69,16 +69,18 @@ enum GatewayServer {
         let status = GatewayStatus(running: running, notifier: notifier, logger: logger)
         Node.prepareProcess(for: live, status.log)
         let kept = predecessor.connections(for: configuration, logger: logger)
+        let deletesFile = KeptDeletesFile(in: settings.dataDirectory, logger: logger)
         let gateway = try Server.starting { () throws(SystemError) in
             try Gateway(
                 configuration,
                 clients: listeners,
                 kept: kept,
                 previous: manifest?.knownNodes ?? KnownNodes(),
-                deletes: manifest?.deletes ?? KeptDeletes.Contents(),
+                deletes: manifest?.deletes ?? deletesFile.load(),
                 observer: status
             )
         }
+        let deletesWatch = Task { await deletesFile.removeWhenCarriedOut(gateway.shared.keptDeletes) }
         let restarts = OwnRestarts(
             gateway,
             name: settings.name,
@@ -119,6 +121,9 @@ enum GatewayServer {
                 $0.knownNodes = nodes
             }
         }
+        deletesWatch.cancel()
+        await deletesWatch.value
+        deletesFile.save(gateway.shared.keptDeletes)
         watchdog.cancel()
         for admin in admins { await admin.stop() }
         if case .failed(let failure) = end { throw CommandError(.failed, failure) }

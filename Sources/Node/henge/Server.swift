@@ -119,7 +119,8 @@ enum Server {
         var inheritance = Inheritance()
         (inheritance.arena, inheritance.store, inheritance.routes) = (opened.arena, opened.kept, manifest?.routes)
         inheritance.disk = disk
-        if let manifest { inheritance.deletes = manifest.deletes }
+        let deletesFile = KeptDeletesFile(in: settings.dataDirectory, logger: logger)
+        inheritance.deletes = manifest?.deletes ?? deletesFile.load()
         inheritance.misses = manifest?.misses
         inheritance.connections = predecessor.connections(for: configuration, logger: logger)
         let restart = HotRestart(
@@ -153,6 +154,7 @@ enum Server {
             )
         }
         isStoreUnused = false
+        let deletesWatch = Task { await deletesFile.removeWhenCarriedOut(node.shared.keptDeletes) }
         let own = OwnRestarts(
             node,
             name: settings.name,
@@ -208,6 +210,9 @@ enum Server {
         if case .restarting(let routes) = end {
             throw restart.finish(node, tasks: own.encoded, flushLog: writer.flushBriefly) { $0.routes = routes }
         }
+        deletesWatch.cancel()
+        await deletesWatch.value
+        deletesFile.save(node.shared.keptDeletes)
         status.cancel()
         history.cancel()
         files.finishSaving()

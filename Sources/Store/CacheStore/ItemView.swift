@@ -12,7 +12,7 @@ public struct ItemView {
     public var expiry: UInt32
     /// The stamp of the last change of the item.
     public var version: UInt64
-    /// The CAS unique: the version of the last change of the content, which a touch keeps, or what a client has set.
+    /// The CAS unique: that of the last change of the content (`ItemRules`), which a touch keeps, or what a client has set.
     public var unique: UInt64
     /// The hash of the key.
     public var hash: UInt64

@@ -11,6 +11,8 @@ import Glibc
 ///      0 word    4 last access (24 bits of seconds), key length (8)    8 version    16 expiry    20 [flags] [unique]
 ///        key, value
 ///
+/// The highest bit of the version's field says that the CAS unique is the short one of that version.
+///
 /// A tombstone's `expiry` is the monotonic second of its creation. The value of an item in chunks is its length (four
 /// bytes) and the chunks' locations (eight bytes each). A record that dies becomes a filler, so that no walk revives it.
 struct Record {
@@ -40,6 +42,7 @@ struct Record {
     private static let metaFlagsShift = UInt32(ItemView.metaFlagsShift)
     private static let metaFlagsMask = UInt32(MetaFlags.all.rawValue) << metaFlagsShift
     private static let lengthMask: UInt32 = 0xf_ffff
+    private static let derivedUniqueBit: UInt64 = 1 << 63
     static let accessMask: UInt32 = 0xff_ffff
 
     @inline(__always)
@@ -124,9 +127,21 @@ struct Record {
     static func bits(_ metaFlags: MetaFlags) -> UInt32 { UInt32(metaFlags.rawValue) &<< metaFlagsShift & metaFlagsMask }
 
     @inline(__always)
-    var version: UInt64 {
-        get { raw.loadUnaligned(fromByteOffset: 8, as: UInt64.self) }
-        nonmutating set { raw.storeBytes(of: newValue, toByteOffset: 8, as: UInt64.self) }
+    private var versionWord: UInt64 { raw.loadUnaligned(fromByteOffset: 8, as: UInt64.self) }
+
+    @inline(__always)
+    var version: UInt64 { versionWord & ~Self.derivedUniqueBit }
+
+    @inline(__always)
+    var isUniqueDerived: Bool { versionWord & Self.derivedUniqueBit != 0 }
+
+    @inline(__always)
+    func setVersion(_ version: UInt64, isUniqueDerived: Bool) {
+        raw.storeBytes(
+            of: isUniqueDerived ? version | Self.derivedUniqueBit : version,
+            toByteOffset: 8,
+            as: UInt64.self
+        )
     }
 
     /// Absolute Unix seconds, 0 never; of a tombstone the monotonic second of its creation.
@@ -146,10 +161,11 @@ struct Record {
         }
     }
 
-    /// The CAS unique: the version, unless it is kept apart.
+    /// The CAS unique: the version or its short unique, unless it is kept apart.
     @inline(__always)
     var unique: UInt64 {
-        hasUnique ? raw.loadUnaligned(fromByteOffset: Self.headerBytes &+ flagBytes, as: UInt64.self) : version
+        if hasUnique { return raw.loadUnaligned(fromByteOffset: Self.headerBytes &+ flagBytes, as: UInt64.self) }
+        return isUniqueDerived ? ItemRules.shortUnique(at: version) : version
     }
 
     /// Writes the CAS unique where it is kept apart.
@@ -254,7 +270,7 @@ struct Record {
         if draft.isFetched { word |= Self.fetchedBit }
         self.word = word
         accessWord = unixSeconds & Self.accessMask | UInt32(truncatingIfNeeded: draft.key.count) &<< 24
-        version = draft.version
+        setVersion(draft.version, isUniqueDerived: draft.isUniqueDerived)
         expiry = draft.expiry
         var target = raw + Self.headerBytes
         switch flagCode {
@@ -320,9 +336,11 @@ struct RecordDraft {
     /// The body is a table of chunks.
     var isChunked = false
     var isCompressed = false
+    /// See `ItemRules.derives`.
+    var isUniqueDerived = false
 
     @inline(__always)
-    var hasUnique: Bool { !isTombstone && unique != version }
+    var hasUnique: Bool { !isTombstone && !isUniqueDerived && unique != version }
 
     @inline(__always)
     var byteCount: Int {

@@ -155,11 +155,11 @@ extension Shard {
             noteMiss(operation.hash)
             return (operation.kind == .replace ? .notStored : .notFound, .none)
         case (.compareAndSet, let slot?):
-            let unique = operation.unique
-            let old = record(slot)
-            if unique == 0 || unique > old.unique { return (.exists, .none) }
-            if unique < old.unique {
-                guard operation.parameters.options.contains(.invalidates) else { return (.exists, .none) }
+            let (unique, old) = (operation.unique, record(slot))
+            if unique == 0 { return (.exists, .none) }
+            if unique != old.unique {
+                let isOutdated = itemRules.isOutdated(unique, by: old.unique)
+                guard isOutdated, operation.parameters.options.contains(.invalidates) else { return (.exists, .none) }
                 // The value was computed from outdated data. Store it as stale until a client recomputes it.
                 let metaFlags = old.metaFlags.intersection(.won).union(.stale)
                 return storeUnlessRefused(operation, attempt, stale: (metaFlags, old.expiry))

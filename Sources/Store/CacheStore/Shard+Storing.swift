@@ -19,6 +19,8 @@ extension Shard {
         var pool = Slot.Kind.small
         /// If true, the value is compressed even if the shard has room.
         var wasCompressed = false
+        /// If false, the shard's `ItemRules` decide whether the record omits its CAS unique.
+        var isUniqueDerived = false
 
         var valueBytes: Int { first.count &+ second.count }
 
@@ -32,7 +34,8 @@ extension Shard {
                 version: version,
                 unique: unique,
                 metaFlags: metaFlags,
-                isFetched: isFetched
+                isFetched: isFetched,
+                isUniqueDerived: isUniqueDerived
             )
         }
     }
@@ -51,6 +54,8 @@ extension Shard {
     mutating func write(_ content: Content, over old: SlotPointer?, now: Now) -> Bool {
         let row = items.rows[hash: content.hash]
         row.pointee.newest = max(row.pointee.newest, content.version)
+        var content = content
+        if itemRules.derives(content.unique, from: content.version) { content.isUniqueDerived = true }
         let draft = content.draft
         let bytes = draft.byteCount
         var old = old
@@ -246,16 +251,17 @@ extension Shard {
 
     // MARK: Changes without a new value
 
-    /// Changes an item's state, in place if possible. A CAS unique that differs from the version needs its own field,
+    /// Changes an item's state, in place if possible. A CAS unique that the version does not give needs its own field,
     /// so the first such change rewrites the record, though not its chunks. Returns the item's current slot: it may
     /// have moved, and others may have been evicted. Nil if there is no room.
     mutating func alter(_ slot: SlotPointer, _ hash: UInt64, to state: ItemState, now: Now) -> SlotPointer? {
         let record = items.record(slot.pointee)
         let row = items.rows[hash: hash]
         row.pointee.newest = max(row.pointee.newest, state.version)
+        let isDerived = itemRules.derives(state.unique, from: state.version)
         // An expiring item must not stay among those that never expire, whose segments are not checked for expiry.
-        if record.hasUnique || state.unique == state.version, (record.expiry == 0) == (state.expiry == 0) {
-            record.version = state.version
+        if record.hasUnique || isDerived || state.unique == state.version, (record.expiry == 0) == (state.expiry == 0) {
+            record.setVersion(state.version, isUniqueDerived: isDerived)
             record.expiry = state.expiry
             record.metaFlags = state.metaFlags
             if record.hasUnique { record.setUnique(state.unique) }
@@ -286,7 +292,8 @@ extension Shard {
                 metaFlags: state.metaFlags,
                 isFetched: old.isFetched,
                 isChunked: old.isChunked,
-                isCompressed: old.isCompressed
+                isCompressed: old.isCompressed,
+                isUniqueDerived: isDerived
             )
             let bytes = draft.byteCount
             guard let location = items.append(bytes, at: place, now: now) else { return nil }

@@ -216,12 +216,12 @@ import Testing
         ("abcK", "bcK", 1), ("abcd", "abc", 1), ("KLMa", "KLM", 1), ("abcKLMN", "KLM", 4),
         ("abcAKL", "AKL", 2), ("AabcKL", "AKL", 2),
     ])
-    func `in a full list, deletes displace what failed sets have left`(
+    func `in a full list below version 6, deletes displace what failed sets have left`(
         requests: String,
         kept: String,
         dropped: Int
     ) throws {
-        let rig = try Rig(bytesMax: 1000)
+        let rig = try Rig(version: .fifth, bytesMax: 1000)
         var settings = CacheAsideSettings()
         settings.prefixes = ["*"]
         rig.front.adopt(settings)
@@ -240,6 +240,21 @@ import Testing
         #expect(Set(found.joined()) == Set(kept) && rig.list.statistics.dropped == dropped)
         try rig.heal()
         #expect(rig.list.statistics.bytes == 0)
+    }
+
+    @Test(arguments: [false, true], [false, true])
+    func `a delete that does not fit into the list removes only an older item`(isOnDisk: Bool, isNewer: Bool) throws {
+        let rig = try Rig(bytesMax: 0, disk: isOnDisk ? TestDisk() : nil)
+        try rig.begin()
+        rig.fail("delete k")
+        #expect(rig.list.statistics.hashed == 1 && rig.list.contains(KeyHash.hash(Array("k".utf8))))
+        try rig.pass(1000)
+        if isNewer { rig.store("new") }
+        if isOnDisk { rig.node.demote(["k"]) }
+        try rig.heal()
+        try rig.pass(1000)
+        #expect(rig.list.isEmpty && rig.list.statistics.dropped == 0)
+        #expect((rig.value == Self.missing) == !isNewer)
     }
 
     @Test func `a failed set leaves a delete under cache-aside`() throws {

@@ -16,8 +16,20 @@ import Testing
         try #require(UInt64(client.ask("mg a c\r\n").dropFirst("HD c".count).dropLast()))
     }
 
-    @Test func `short uniques fit in 32 bits and change with every write`() throws {
-        let client = client(ItemRules(hasShortUniques: true))
+    @Test func `an outdated short unique is recognized across a wrap-around`() {
+        let (short, long) = (ItemRules(hasShortUniques: true), ItemRules())
+        #expect(short.isOutdated(0xffff_fff0, by: 5) && !long.isOutdated(0xffff_fff0, by: 5))
+        #expect(short.isOutdated(4, by: 5) && !short.isOutdated(6, by: 5) && !short.isOutdated(1 << 40, by: 5))
+    }
+
+    @Test func `two primaries give different short uniques to the same step`() {
+        let step = worker.now.unixMilliseconds << 16
+        #expect(ItemRules.shortUnique(at: step | 3) != ItemRules.shortUnique(at: step | 4))
+    }
+
+    @Test(arguments: [false, true])
+    func `short uniques fit in 32 bits and change with every write`(areDerived: Bool) throws {
+        let client = client(ItemRules(hasShortUniques: true, derivesShortUniques: areDerived))
         var seen: Set<UInt64> = []
         for number in 0..<1000 {
             _ = client.ask(["set a 0 0 1\r\n1\r\n", "incr a 1\r\n", "append a 0 0 1\r\n1\r\n"][number % 3])

@@ -120,8 +120,9 @@ package struct ReplicationRules: RuleSet {
     package var keptDeletesOutdateRefills = true
     /// A kept delete does not spare an item that is marked stale, whose version dates only the mark.
     package var keptDeletesRemoveStaleItems = true
-    /// In a full list, a client's delete takes the place of those that failed sets have left.
-    package var deletesDisplaceFailedSets = true
+    /// A full list keeps the hashes of further deletes. Below cluster version 6, a client's delete takes the place of those
+    /// that failed sets have left.
+    package var fullListsKeepDeletes = true
 
     // MARK: The disk tier
 

@@ -48,10 +48,12 @@ package struct ClusterSettings: Hashable, Sendable {
     }
 
     /// The settings for the entry that raises the cluster version. Members report the others that the new version allows
-    /// only afterwards, but these must not have their defaults meanwhile: an outage could remove sessions.
+    /// only afterwards, but these must not have their defaults meanwhile: an outage could remove sessions, and
+    /// new items would get long CAS uniques.
     package func raised(from old: ClusterVersion, to new: ClusterVersion, by proposer: Self) -> ClusterSettings {
         var settings = self
         if old < .fifth { (settings.sessions, settings.afterOutage) = (proposer.sessions, proposer.afterOutage) }
+        if old < .sixth, new >= .sixth, proposer.hasShortUniques { settings.hasShortUniques = true }
         return settings.limited(to: new)
     }
 }

@@ -90,7 +90,7 @@ extension ClusterCondition {
         let dropped = names(.droppedDeletes).map {
             """
             failed deletes were dropped on \($0) or its gateways, so old values may be served: run 'henge flush'; \
-            keeping them needs cluster version 4 and enough store.buffer-memory
+            the runbook HengeDeletesDropped has the causes
             """
         }
         let missing = names(.falseMisses).map {

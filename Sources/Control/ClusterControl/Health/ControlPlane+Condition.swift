@@ -84,7 +84,7 @@ extension ControlPlane {
         condition.starvation = pauses.starvation(now: now.instant)
         let delay = configuration.changeable.rereplicationDelayMilliseconds
         condition.evictionWarning = forecast?.warning(ring, peers, delayMilliseconds: delay, now: now.instant)
-        let differences = settingsDifferences.filter { !isJustUnlocked($0.settings, now: now.instant) }
+        let differences = settingsDifferences.filter { !profiles.isJustUnlocked($0.settings, now: now.instant) }
         condition.settingsWarnings = differences.map {
             """
             \($0.name) is configured with \($0.settings.text), but the cluster uses \(profiles.settings.text): set the \
@@ -92,7 +92,9 @@ extension ControlPlane {
             """
         }
         if leaseUntil.nanoseconds > 0 {
-            condition.settingsWarnings += profiles.upgradeWarnings(for: configuration.clusterSettings)
+            condition.settingsWarnings += profiles.upgradeWarnings(
+                for: configuration.clusterSettings(at: clusterVersion)
+            )
         }
         condition.strangers = membership.strangers(now: now.instant)
         if leaseUntil.nanoseconds > 0, let warning = configuration.changeable.compression.warning(at: clusterVersion) {

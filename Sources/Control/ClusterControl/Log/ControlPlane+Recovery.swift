@@ -121,7 +121,7 @@ extension ControlPlane {
         let version = max(supported.reduce(configuration.bootstrapVersionMax, min), clusterVersion)
         let start =
             version > .first
-            ? (version, configuration.clusterSettings.limited(to: version), call.now.unixMilliseconds) : nil
+            ? (version, configuration.ownSettings(at: version), call.now.unixMilliseconds) : nil
         if version > clusterVersion { setVersion(version, &call) }
         replaceLog(ClusterLog.founding([log.id], configuration.log, start: start), nil, &call)
     }

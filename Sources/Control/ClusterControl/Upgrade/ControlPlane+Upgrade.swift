@@ -18,7 +18,7 @@ extension ControlPlane {
     package var partition: PartitionPolicy { profiles.settings.partition }
 
     /// The part of this node's settings that the cluster version allows. Nodes report, compare and propose only this.
-    var ownSettings: ClusterSettings { configuration.clusterSettings.limited(to: clusterVersion) }
+    var ownSettings: ClusterSettings { configuration.ownSettings(at: clusterVersion) }
 
     /// Whether this node has cache-aside settings that need a newer cluster version.
     var isCacheAsideAwaitingUpgrade: Bool {
@@ -31,7 +31,7 @@ extension ControlPlane {
     }
 
     var itemRules: ItemRules {
-        var rules = ItemRules(hasShortUniques: profiles.settings.hasShortUniques)
+        var rules = profiles.itemRules
         for index in peers.others where !peers[index].isGone && peers[index].report.itemBytesMax > 0 {
             rules.valueBytesMax = min(rules.valueBytesMax, Int(peers[index].report.itemBytesMax))
         }
@@ -49,16 +49,13 @@ extension ControlPlane {
         }.sorted { $0.name < $1.name }
     }
 
-    /// For this long after the cluster has adopted settings, members may still report their slices by the previous
-    /// ring.
-    private static let staleReportMilliseconds: UInt64 = 10_000
-
     /// The settings that all members have, from then until all follow them and have begun to move slices; otherwise nil.
     func settingsBeingAdopted(now: Instant) -> ClusterSettings? {
         let (own, members) = (ownSettings, presentMembers)
         guard log.table.profile != nil, areAgreed(own) else { return nil }
         if own != profiles.settings { return own }
-        guard let adoptedAt = profiles.adoptedAt, now.milliseconds(since: adoptedAt) < Self.staleReportMilliseconds
+        guard let adoptedAt = profiles.adoptedAt,
+            now.milliseconds(since: adoptedAt) < ProfileTracker.staleReportMilliseconds
         else {
             return nil
         }
@@ -85,16 +82,6 @@ extension ControlPlane {
         presentMembers.contains { $0.record.isLiving && hasPartialReport($0.index) }
     }
 
-    /// Whether these settings differ from the cluster's only in what the finalization of a moment ago has allowed. Members
-    /// report that part only once they have learned of the new version.
-    func isJustUnlocked(_ settings: ClusterSettings, now: Instant) -> Bool {
-        guard let raise = profiles.lastRaise, raise.from >= .third,
-            now.milliseconds(since: raise.at) < Self.staleReportMilliseconds
-        else { return false }
-        return settings != profiles.settings
-            && settings.limited(to: raise.from) == profiles.settings.limited(to: raise.from)
-    }
-
     /// Whether all members are up and have these settings.
     private func areAgreed(_ settings: ClusterSettings) -> Bool {
         presentMembers.allSatisfy { $0.record.isLiving && reportedSettings($0.index) == settings }
@@ -109,6 +96,7 @@ extension ControlPlane {
             if recovery.memory.members != nil { call.effects.append(.log(.finalized(profile.version))) }
         }
         guard profiles.adopt(profile.settings, now: call.now.instant) else { return }
+        sendItemRules(&call)
         call.effects.append(.log(.settingsChanged(profile.settings)))
         localLog.log.mayBranch = !isSafe
         publisher.invalidate()
@@ -117,8 +105,10 @@ extension ControlPlane {
 
     mutating func setVersion(_ version: ClusterVersion, _ call: inout ControlCall) {
         profiles.setVersion(version, now: call.now.instant)
+        if configuration.changeable.hasShortUniques == nil { profiles.expectDefaultUniques() }
         call.effects.append(.storeVersion(version))
         localLog.log.mayBranch = !isSafe
+        sendItemRules(&call)
         publisher.invalidate(dueAt: call.now.instant)
     }
 
@@ -235,7 +225,11 @@ extension ControlPlane {
         let profile: ClusterProfile
         if isFinalizationDue(from: version, now: now) {
             let newest = configuration.newestVersion
-            let settings = profiles.settings.raised(from: version, to: newest, by: configuration.clusterSettings)
+            let settings = profiles.settings.raised(
+                from: version,
+                to: newest,
+                by: configuration.ownSettings(at: newest)
+            )
             profile = ClusterProfile(version: newest, id: id, settings: settings)
         } else if version == clusterVersion || own == own.limited(to: .second), areAgreedAndNew(own) {
             // At the log's version: a pending upgrade does not hold back a change of settings.
@@ -254,7 +248,7 @@ extension ControlPlane {
         // After a finalization, cache-aside comes on by itself.
         let differsInCacheAside = own != profiles.settings && own.withoutCacheAside == profiles.settings
         if differsInCacheAside, awaitsTaggedReports || areAgreed(own) { return }
-        if isJustUnlocked(own, now: call.now.instant) { return }
+        if profiles.isJustUnlocked(own, now: call.now.instant) { return }
         if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
     }
 

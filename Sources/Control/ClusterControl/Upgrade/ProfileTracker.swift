@@ -2,6 +2,9 @@ import ClusterCore
 
 /// The cluster version and the cluster-wide settings that this node follows. It paces proposals of others.
 struct ProfileTracker: Sendable {
+    /// For this long after the cluster has adopted settings or a version, members' reports may still be from before.
+    static let staleReportMilliseconds: UInt64 = 10_000
+
     /// The version of the data directory, which is the newest that the log has named.
     private(set) var version: ClusterVersion
     /// The cluster's settings: the log's, or at cluster version 1 those of this node's start.
@@ -27,6 +30,25 @@ struct ProfileTracker: Sendable {
     mutating func setVersion(_ version: ClusterVersion, now: Instant) {
         if version > self.version { lastRaise = (self.version, now) }
         self.version = version
+    }
+
+    /// Assumes that the cluster has the version's default size of CAS uniques, so that `adopt` reports no change for that.
+    mutating func expectDefaultUniques() { if version >= .sixth { settings.hasShortUniques = true } }
+
+    /// The rules without the members' limits.
+    var itemRules: ItemRules {
+        ItemRules(hasShortUniques: settings.hasShortUniques, derivesShortUniques: version >= .sixth)
+    }
+
+    /// Whether these settings differ from the cluster's only in what the finalization of a moment ago has allowed. Members
+    /// report that part only once they have learned of the new version.
+    func isJustUnlocked(_ reported: ClusterSettings, now: Instant) -> Bool {
+        guard let raise = lastRaise, raise.from >= .third,
+            now.milliseconds(since: raise.at) < Self.staleReportMilliseconds
+        else { return false }
+        var before = reported.limited(to: raise.from)
+        if raise.from < .sixth, version >= .sixth, settings.hasShortUniques { before.hasShortUniques = true }
+        return reported != settings && before == settings.limited(to: raise.from)
     }
 
     /// Returns whether the settings have changed.

@@ -172,14 +172,18 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             forwarder.sign(request, turn.context)
         }
         let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
-        let (hash, index) = (KeyHash.hash(frame.key), shards.index(of: request.pointee.slice))
+        var hash = KeyHash.hash(frame.key)
+        let (index, origin) = (shards.index(of: request.pointee.slice), Origin(worker: worker, link: 0, id: id))
         let shard = shards.lock(index)
         if shard.pointee.refusal(of: frame, hash: hash, turn.context) == .superseded {
             shards.unlock(index)
             request.pointee.supersede()
             return attempt(id, request, at: peer, &delegate, &turn)
         }
-        let execution = shard.pointee.execute(frame, hash: hash, origin: Origin(worker: worker, link: 0, id: id), &turn)
+        let execution =
+            frame.isDeleteSummary
+            ? shard.pointee.execute(summary: frame, hash: &hash, tenants: nil, origin: origin, &turn)
+            : shard.pointee.execute(frame, hash: hash, origin: origin, &turn)
         if case .done(let outcome) = execution {
             request.pointee.executeHere(isFromDisk: turn.diskRecord?.item.hash == hash)
             // The outcome may point into the shard.

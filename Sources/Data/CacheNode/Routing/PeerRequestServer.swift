@@ -51,7 +51,8 @@ struct PeerRequestServer {
     @inline(__always)
     func admit(_ frame: inout RequestFrame, _ access: GatewayAccess, link: UInt32, _ turn: inout Turn) -> Bool {
         let hasAccess = access.admit(&frame)
-        if hasAccess, frame.verb == .flush ? allowsFlush : frame.verb != .list || allowsListings { return true }
+        let isFlush = frame.verb == .flush || frame.isDeleteFilter
+        if hasAccess, isFlush ? allowsFlush : frame.verb != .list || allowsListings { return true }
         send(.denied(hasAccess ? .setting : .key), as: frame.id, link, &turn)
         return false
     }
@@ -75,6 +76,34 @@ struct PeerRequestServer {
         case .served(let served): count(served, frame, caller, &counters)
         case .refused: break
         case .waits(let obstacle): return obstacle
+        }
+        return nil
+    }
+
+    /// Serves a `DeleteSummary`. Returns the hash of the item on disk that it has to wait for, if it has got no response.
+    @inline(never)
+    func serve(
+        summary frame: RequestFrame,
+        tenants: [UInt32]?,
+        for caller: RemoteCaller,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) -> UInt64? {
+        var hash = KeyHash.hash(frame.key)
+        let (slice, origin) = (Slice.index(of: hash), Origin(worker: worker, link: caller.link, id: frame.id))
+        guard !LateWrite.isLate(keptDelete: frame, turn.context) else {
+            askToResend(frame.id, link: caller.link, &turn)
+            return nil
+        }
+        let execution = shards?.withShard(of: slice) {
+            $0.execute(summary: frame, hash: &hash, tenants: tenants, origin: origin, &turn)
+        }
+        switch execution ?? .elsewhere(.none) {
+        case .done: send(.deleted, as: frame.id, caller.link, &turn)
+        case .awaitsReplicas: break
+        case .awaitsItem: return hash
+        case .elsewhere(let hint): redirect(frame.id, slice: slice, hint: hint, caller.link, routes, &turn)
+        case .later, .awaitsHolders, .missed: send(.later, as: frame.id, caller.link, &turn)
         }
         return nil
     }

@@ -136,7 +136,8 @@ struct PendingRequest<Tag> {
         if sentAt == nil, frame.validation != nil { (frame.unique, frame.flags) = (0, 0) }
         if sentAt == nil || (substitute != .execute && substitute != .deleteKey) { frame.abandonableAt = 0 }
         if isKept {
-            frame.abandonedAgeMilliseconds = UInt32(clamping: context.latestInstant.milliseconds(since: since) + 1)
+            let age = context.latestInstant.milliseconds(since: since) + UInt64(frame.abandonedAgeMilliseconds)
+            frame.abandonedAgeMilliseconds = UInt32(clamping: age)
             // What is known of the primary's clock dates from before the outage.
             if sentAt != nil, refusalCount == 0 { frame.sentAt = RequestFrame.unknownTime }
         }

@@ -655,7 +655,21 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             coordinator.counters.denied += 1
             return
         }
+        if frame.isDeleteSummary { return serve(summary: frame, tenants: access.tenants, for: caller, &turn) }
         serve(frame, hash: entry?.pointee.hash ?? KeyHash.hash(frame.key), for: caller, &delegate, &turn)
+    }
+
+    @inline(never)
+    private mutating func serve(
+        summary frame: RequestFrame,
+        tenants: [UInt32]?,
+        for caller: RemoteCaller,
+        _ turn: inout Turn
+    ) {
+        guard let hash = server.serve(summary: frame, tenants: tenants, for: caller, coordinator.routes, &turn) else {
+            return
+        }
+        wait(for: .item, frame, hash: hash, for: caller, isDiskLate: false, &turn)
     }
 
     private mutating func serve(
@@ -670,6 +684,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             sweeps.serve(frame, link: caller.link, coordinator.routes, &delegate, &turn)
         } else if frame.verb == .endRefill {
             endRefill(frame, &turn)
+        } else if frame.isDeleteSummary {
+            serve(summary: frame, tenants: nil, for: caller, &turn)
         } else {
             execute(frame, hash: hash, for: caller, isDiskLate: false, &turn)
         }

@@ -41,9 +41,17 @@ extension Metrics.Page {
             UInt64(deletes.bytesMax)
         )
         counter("henge_kept_deletes_total", "Failed deletes that were kept, to be carried out later.", deletes.kept)
+        let summarized = "henge_summarized_deletes_total"
+        family(
+            summarized,
+            "counter",
+            "Kept deletes that found their memory full, by form: a 'hash', or a 'filter' that can remove other items too."
+        )
+        sample(summarized, [("form", "hash")], deletes.hashed)
+        sample(summarized, [("form", "filter")], deletes.filtered)
         counter(
             "henge_dropped_deletes_total",
-            "Failed deletes that were not kept, because their memory was full or the cluster version is below 4.",
+            "Failed deletes that were lost, for example to a full list below cluster version 6.",
             deletes.dropped
         )
     }

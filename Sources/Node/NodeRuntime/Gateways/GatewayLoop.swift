@@ -149,7 +149,10 @@ final class GatewayLoop {
     // MARK: - The life cycle
 
     private func advanceLifecycle(_ now: Instant) {
-        if lifecycle.isDrainingClients, shared.connections.load(ordering: .relaxed) == 0 {
+        // The gateway may never start again, so it carries out its kept deletes if it can, within the clients' time.
+        if lifecycle.isDrainingClients, shared.connections.load(ordering: .relaxed) == 0,
+            shared.keptDeletes.isEmpty || follower.condition != .following
+        {
             lifecycle.clientsClosed(now: now, actions: &actions)
         }
         lifecycle.advance(to: now, actions: &actions)

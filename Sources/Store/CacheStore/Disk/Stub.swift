@@ -97,7 +97,8 @@ struct Stub {
             start.storeBytes(of: alteration.unique, as: UInt64.self)
             start.storeBytes(of: Record.bits(alteration.metaFlags), toByteOffset: 8, as: UInt32.self)
         }
-        (record.word, record.version, record.expiry) = (word, fields.version, fields.expiry)
+        (record.word, record.expiry) = (word, fields.expiry)
+        record.setVersion(fields.version, isUniqueDerived: false)
         record.raw.storeBytes(of: UInt32(truncatingIfNeeded: units), toByteOffset: 4, as: UInt32.self)
         record.raw.storeBytes(of: fields.hash, toByteOffset: 20, as: UInt64.self)
     }

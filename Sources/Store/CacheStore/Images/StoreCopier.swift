@@ -245,7 +245,8 @@ extension Shard {
             metaFlags: record.metaFlags,
             isFetched: record.isFetched,
             pool: pool,
-            wasCompressed: record.isCompressed
+            wasCompressed: record.isCompressed,
+            isUniqueDerived: record.isUniqueDerived
         )
         guard write(content, over: nil, now: now), let slot = items.locate(hash, record.key) else { return }
         items.record(slot.pointee).noteAccess(record.lastAccess, isRead: false)

@@ -41,8 +41,8 @@ extension ReplicationControl {
             in: "nodes=3 workers=2 clients=0; outageRace invalidations"
         ),
         ReplicationControl(
-            "deletesDisplaceFailedSets",
-            NodeRules(.without(\.deletesDisplaceFailedSets)),
+            "fullListsKeepDeletes",
+            NodeRules(.without(\.fullListsKeepDeletes)),
             breaks: .freshRows,
             in: "nodes=3 workers=2 clients=0 aside=mixed asideThreads=0; race failedRefills"
         ),

@@ -6,6 +6,8 @@ import SliceTable
 /// The keys of a shard that holders may read locally. Whatever changes such a key first revokes it here, and waits.
 ///
 /// The wait comes before the write and not beside its replication, because a replica may show the new value early.
+///
+/// When the table is full, a gateway or node displaces the keys of the one that has the most, until their shares are equal.
 struct ShardGrants: ~Copyable {
     /// A key, or all keys with its hash. It outlives its item.
     private struct Row {
@@ -18,6 +20,8 @@ struct ShardGrants: ~Copyable {
 
         let hash: UInt64
         let tenant: UInt32
+        /// Nil once it is displaced. It then stays only until its revocation ends, and is not granted again.
+        var owner: GrantShares.Owner?
         /// Whether a holder may have a value; false while it is `revoked`.
         var hasValue = false
         var state = State.revoked
@@ -35,10 +39,15 @@ struct ShardGrants: ~Copyable {
     private let book: HolderBook
     private let rules: ReplicationRules
     private let countMax: Int
+    /// The rest of `countMax` is for displaced rows.
+    private let ownedMax: Int
     private let quietMilliseconds: UInt64
     /// By slice; empty until the first grant.
     private var rows: [[Row]] = []
     private(set) var count = 0
+    private var shares = GrantShares()
+    /// The offset of the slice in which a row was last displaced.
+    private var displacedIn = 0
     private var quietUntil = Instant(nanoseconds: 0)
     private var sweepAt = Instant(nanoseconds: 0)
     /// Since the last tick, while there were rows.
@@ -47,6 +56,7 @@ struct ShardGrants: ~Copyable {
     init(slices: Int, _ configuration: ReplicationConfiguration, book: HolderBook) {
         (self.book, rules, quietMilliseconds) = (book, configuration.rules, configuration.grantQuietMilliseconds)
         countMax = (configuration.grantsMax * slices + Slice.count - 1) / Slice.count
+        ownedMax = max(1, countMax - max(1, countMax / 8))
     }
 
     @inline(__always)
@@ -69,22 +79,25 @@ struct ShardGrants: ~Copyable {
         _ read: KeyRead,
         hasValue: Bool,
         holder: UInt64,
+        owner: GrantShares.Owner,
         _ local: LocalSlice,
         slices: Int,
         _ counters: inout ShardCounters,
-        now: Instant
+        _ turn: inout Turn
     ) -> Instant? {
+        let now = turn.now.instant
         var found = index(of: read.hash, local)
         if found == nil {
-            guard count < countMax else {
+            guard makeRoom(for: owner, &counters, &turn) else {
                 counters.grantOverflows += 1
                 return nil
             }
             if rows.isEmpty { rows = Array(repeating: [], count: slices) }
             (found, count) = (rows[local.offset].count, count + 1)
-            rows[local.offset].append(Row(hash: read.hash, tenant: StoredKey.tenant(of: read.key)))
+            rows[local.offset].append(Row(hash: read.hash, tenant: StoredKey.tenant(of: read.key), owner: owner))
+            shares.add(owner)
         }
-        guard let found, case var row = rows[local.offset][found], row.quietUntil <= now,
+        guard let found, case var row = rows[local.offset][found], row.quietUntil <= now, row.owner != nil,
             row.tenant == StoredKey.tenant(of: read.key)
         else { return nil }
         var (holders, until) = (holder, now.advanced(byMilliseconds: Self.milliseconds))
@@ -97,6 +110,26 @@ struct ShardGrants: ~Copyable {
         rows[local.offset][found] = row
         counters.grants += 1
         return until
+    }
+
+    /// Returns whether the owner may add a row.
+    private mutating func makeRoom(
+        for owner: GrantShares.Owner,
+        _ counters: inout ShardCounters,
+        _ turn: inout Turn
+    ) -> Bool {
+        guard count >= ownedMax else { return count < countMax }
+        guard let donor = shares.donor(for: owner) else { return false }
+        for _ in rows.indices where shares.total >= ownedMax {
+            displacedIn = (displacedIn + 1) % rows.count
+            guard let index = rows[displacedIn].firstIndex(where: { $0.owner == donor }) else { continue }
+            var row = rows[displacedIn][index]
+            _ = revoke(&row, for: nil, &counters, &turn)
+            row.owner = nil
+            rows[displacedIn][index] = row
+            shares.remove(donor)
+        }
+        return count < countMax
     }
 
     // MARK: - Revocations
@@ -183,15 +216,18 @@ struct ShardGrants: ~Copyable {
         }
         guard count > 0, sweepAt <= now else { return }
         sweepAt = now.advanced(byMilliseconds: Self.sweepMilliseconds)
+        shares = GrantShares()
         for offset in rows.indices where !rows[offset].isEmpty {
             count -= rows[offset].count
             rows[offset].removeAll { row in
-                switch row.state {
+                let mayBeGranted = row.quietUntil <= now || row.owner == nil
+                return switch row.state {
                 case .granted(_, let until): until <= now
-                case .revoking(let revocation, _): max(revocation.until, row.quietUntil) <= now
-                case .revoked: row.quietUntil <= now
+                case .revoking(let revocation, _): revocation.until <= now && mayBeGranted
+                case .revoked: mayBeGranted
                 }
             }
+            for row in rows[offset] { if let owner = row.owner { shares.add(owner) } }
             count += rows[offset].count
             if rows[offset].isEmpty { rows[offset] = [] }
         }

@@ -17,6 +17,7 @@ extension ShardPlane {
         _ request: GrantRequest,
         hash: UInt64,
         to holder: UInt64,
+        owner: GrantShares.Owner,
         _ frame: inout GrantFrame,
         _ turn: inout Turn
     ) -> ItemValue? {
@@ -45,10 +46,11 @@ extension ShardPlane {
                 read,
                 hasValue: value != nil,
                 holder: holder,
+                owner: owner,
                 slice.local,
                 slices: core.slices.count,
                 &core.counters,
-                now: turn.now.instant
+                &turn
             )
         else { return nil }
         granted.endMilliseconds = until.nanoseconds / 1_000_000

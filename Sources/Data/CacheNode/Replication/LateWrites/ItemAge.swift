@@ -27,10 +27,19 @@ enum ItemAge {
         _ core: borrowing ShardCore,
         _ now: Now
     ) -> ItemAge {
-        guard core.configuration.rules.keptDeletesSpareNewerItems,
-            let item = core.store.peekItem(hash: hash, key: delete.key, now: now)
-        else { return .older }
-        if core.configuration.rules.keptDeletesRemoveStaleItems, item.metaFlags.contains(.stale) { return .older }
+        guard let item = core.store.peekItem(hash: hash, key: delete.key, now: now) else { return .older }
+        return of(item, relativeTo: delete, delay: delay, core.configuration.rules, now)
+    }
+
+    static func of(
+        _ item: ItemView,
+        relativeTo delete: RequestFrame,
+        delay: UInt64,
+        _ rules: ReplicationRules,
+        _ now: Now
+    ) -> ItemAge {
+        guard rules.keptDeletesSpareNewerItems else { return .older }
+        if rules.keptDeletesRemoveStaleItems, item.metaFlags.contains(.stale) { return .older }
         let (written, margin) = (item.version >> 16, clockUncertaintyMilliseconds)
         let (age, byStamp) = (UInt64(delete.abandonedAgeMilliseconds), delete.receivedAtUnixMilliseconds)
         let byAge = now.unixMilliseconds - min(now.unixMilliseconds, age)

@@ -13,6 +13,11 @@ enum LateWrite {
     /// A shorter time on the way only adds to the uncertainty, or a distant coordinator would repeat its delete for ever.
     private static let keptDeleteDelayMillisecondsMax: UInt64 = 1000
 
+    /// Whether a kept delete's time on the way is unknown or too long to date it.
+    static func isLate(keptDelete frame: RequestFrame, _ context: Context) -> Bool {
+        frame.sentAt == RequestFrame.unknownTime || frame.delay(context) > keptDeleteDelayMillisecondsMax
+    }
+
     /// Returns nil if the request may be executed.
     @inline(__always)
     static func find(
@@ -59,10 +64,9 @@ enum LateWrite {
             }
         }
         if frame.isKeptDelete {
-            let isLate = frame.sentAt == RequestFrame.unknownTime || delay > keptDeleteDelayMillisecondsMax
             let withoutDelay = ItemAge.relative(to: frame, hash: hash, delay: 0, core, now)
             let withDelay = ItemAge.relative(to: frame, hash: hash, delay: delay, core, now)
-            return isLate && withoutDelay != withDelay ? .overtaken : nil
+            return isLate(keptDelete: frame, context) && withoutDelay != withDelay ? .overtaken : nil
         }
         let age = UInt64(frame.abandonedAgeMilliseconds)
         guard age > 0, core.configuration.rules.checksKeysOfAbandonedWrites else { return nil }

@@ -45,7 +45,7 @@ struct GrantServer {
         }
         let hash = KeyHash.hash(request.key)
         let valueBytes: Int? = shards.withShard(of: Slice.index(of: hash)) { shard in
-            let value = shard.grant(request, hash: hash, to: holder, &frame, &turn)
+            let value = shard.grant(request, hash: hash, to: holder, owner: GrantShares.Owner(caller), &frame, &turn)
             turn.send(to: .link(caller.link)) { buffer in
                 let start = buffer.count
                 frame.append(to: &buffer)

@@ -12,8 +12,8 @@ struct DeleteKeeper {
     /// An unmanaged reference for the hot path, because all workers would contend for its reference count.
     private let unmanaged: Unmanaged<KeptDeletes>
     private let rules: ReplicationRules
-    /// Whether the primaries take kept deletes; nil at a gateway that has not reached any node yet.
-    private var isSupported: Bool?
+    /// Nil at a gateway that has not reached any node yet.
+    private var version: ClusterVersion?
     private var prefixes = KeyPrefixes([])
     /// The hashes of keys for which requests wait.
     private var wanted: [UInt64] = []
@@ -30,10 +30,14 @@ struct DeleteKeeper {
     }
 
     mutating func adopt(_ topology: Topology) {
-        let isKnown = isSupported != nil || topology.primaries.contains { $0 != .none }
-        if isKnown { isSupported = topology.clusterVersion >= .fourth }
+        let isKnown = version != nil || topology.primaries.contains { $0 != .none }
+        if isKnown { version = topology.clusterVersion }
         prefixes = KeyPrefixes(protectedBy: topology)
     }
+
+    /// Whether the primaries take kept deletes, and summaries, as far as is known.
+    private var mayKeep: Bool { (version ?? .newest) >= .fourth }
+    private var maySummarize: Bool { (version ?? .newest) >= .sixth && rules.fullListsKeepDeletes }
 
     /// Call it between reading requests and submitting them.
     @inline(__always)
@@ -56,11 +60,13 @@ struct DeleteKeeper {
     mutating func noteEnd<Tag>(of request: UnsafeMutablePointer<PendingRequest<Tag>>, _ status: ReplyStatus, _ now: Now)
     {
         if request.pointee.isKept {
-            list.release(KeyHash.hash(request.pointee.key), isDone: status != .unknown)
+            let frame = request.pointee.decodedFrame
+            list.release(frame, isDone: status != .unknown)
+            if status == .denied, frame.isDeleteFilter { list.countDrop(of: frame, now: now.instant) }
             claimCount -= 1
             if status != .unknown { nextDeadline = now.instant }
-        } else if isSupported == false {
-            if delete(for: request.pointee.decodedFrame) != nil { list.countDrop(now: now.instant) }
+        } else if !mayKeep {
+            if let frame = delete(for: request.pointee.decodedFrame) { list.countDrop(of: frame, now: now.instant) }
         } else if !request.pointee.isDetached {
             keep(request, now)
         }
@@ -69,11 +75,12 @@ struct DeleteKeeper {
     /// Keeps the delete that a request leaves, if any. Call it before the client gets its error.
     mutating func keep<Tag>(_ request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Now) {
         let failed = request.pointee.decodedFrame
-        guard isSupported != false, var frame = delete(for: failed) else { return }
-        let cause: KeptDelete.Cause = failed.verb != .delete && rules.deletesDisplaceFailedSets ? .set : .delete
+        guard mayKeep, var frame = delete(for: failed) else { return }
+        let cause: KeptDelete.Cause = failed.verb != .delete && rules.fullListsKeepDeletes ? .set : .delete
         let age = now.instant.milliseconds(since: request.pointee.since)
         frame.markKept(receivedAtUnixMilliseconds: now.unixMilliseconds - min(age, now.unixMilliseconds))
-        list.add(KeptDelete(frame, receivedAt: request.pointee.since, cause: cause), now: now.instant)
+        let kept = KeptDelete(frame, receivedAt: request.pointee.since, cause: cause)
+        list.add(kept, maySummarize: maySummarize, now: now.instant)
         mayHoldBack = true
         nextDeadline = min(nextDeadline, now.instant.advanced(byMilliseconds: Self.checkMilliseconds))
     }
@@ -96,16 +103,17 @@ struct DeleteKeeper {
     mutating func takeDue(_ routes: borrowing RouteTable, _ context: Context) -> [KeptDelete] {
         let now = context.now.instant
         nextDeadline = list.isEmpty ? .distantFuture : now.advanced(byMilliseconds: Self.checkMilliseconds)
-        let due = list.claim(countMax: Self.claimsMax - claimCount, wanted: exchange(&wanted, with: [])) { slice in
+        var due = list.claim(countMax: Self.claimsMax - claimCount, wanted: exchange(&wanted, with: [])) { slice in
             let primary = routes.primary(of: slice)
             return primary == routes.own ? context.mayServe : routes.canAsk(primary)
         }
-        guard isSupported == true else {
-            for delete in due {
-                list.release(delete.withFrame { KeyHash.hash($0.key) }, isDone: true)
-                list.countDrop(now: now)
+        due.removeAll { delete in
+            delete.withFrame { frame in
+                if frame.isDeleteSummary ? maySummarize : mayKeep { return false }
+                list.release(frame, isDone: true)
+                list.countDrop(of: frame, now: now)
+                return true
             }
-            return []
         }
         claimCount += due.count
         return due

@@ -4,7 +4,8 @@ import PeerProtocol
 
 // A memcached that has crashed returns empty. A cluster returns from an outage with its items, among them those that
 // clients failed to delete meanwhile. So the coordinator keeps such deletes and carries them out later (`DeleteKeeper`). The
-// primary spares items that were written since (`ItemAge`).
+// primary spares items that were written since (`ItemAge`). What does not fit into the list is kept by its hash
+// (`DeleteSummary`), and a process that stops saves all of it for the next one.
 
 /// A delete that has failed.
 package struct KeptDelete: Hashable, Sendable {
@@ -18,7 +19,8 @@ package struct KeptDelete: Hashable, Sendable {
     /// The list's own memory for an entry.
     private static let overheadBytes = 200
 
-    /// When the client's request arrived. The monotonic clock is the same for the next process.
+    /// When the client's request arrived, by the monotonic clock, which a hot restart keeps. If that was before the clock
+    /// began, the frame's age has the rest.
     let receivedAt: Instant
     /// A whole request frame, with the tenant in its key and with its conditions.
     private let frame: [UInt8]
@@ -26,6 +28,12 @@ package struct KeptDelete: Hashable, Sendable {
 
     init(_ frame: RequestFrame, receivedAt: Instant, cause: Cause) {
         (self.frame, self.receivedAt, self.cause) = (frame.encoded, receivedAt, cause)
+    }
+
+    init(_ frame: RequestFrame, arrivalMilliseconds arrival: Int64, cause: Cause) {
+        var frame = frame
+        frame.abandonedAgeMilliseconds = UInt32(clamping: 1 - min(0, arrival))
+        self.init(frame, receivedAt: Instant(nanoseconds: UInt64(clamping: arrival) &* 1_000_000), cause: cause)
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
@@ -49,6 +57,21 @@ package struct KeptDelete: Hashable, Sendable {
         frame.withUnsafeBytes { body(RequestFrame(ownFrame: $0)) }
     }
 
+    /// The monotonic time at which the request arrived. It is negative if that was before the clock began.
+    var arrivalMilliseconds: Int64 {
+        Int64(receivedAt.nanoseconds / 1_000_000) + 1 - Int64(withFrame(\.abandonedAgeMilliseconds))
+    }
+
+    /// The delete for a process whose clock shows `start`, if an earlier one has saved it at `stop`.
+    ///
+    /// The time in between is not known after a reboot, and counts as none. The delete's age then dates it too late, as after a
+    /// pause of its clock, so that its cluster time decides; see `ItemAge`.
+    package func moved(from stop: Instant, to start: Instant) -> KeptDelete {
+        let age = max(0, Int64(stop.nanoseconds / 1_000_000) - arrivalMilliseconds)
+        let arrival = Int64(start.nanoseconds / 1_000_000) - age
+        return withFrame { KeptDelete($0, arrivalMilliseconds: arrival, cause: cause) }
+    }
+
     fileprivate var bytes: Int { Self.overheadBytes + frame.count }
 
     /// Whether this delete makes an earlier one unnecessary.
@@ -58,7 +81,7 @@ package struct KeptDelete: Hashable, Sendable {
                 let isSame =
                     (new.parameters, new.unique, new.exptime, new.flags)
                     == (old.parameters, old.unique, old.exptime, old.flags)
-                return earlier.receivedAt <= receivedAt && new.key.elementsEqual(old.key)
+                return earlier.arrivalMilliseconds <= arrivalMilliseconds && new.key.elementsEqual(old.key)
                     && (isSame || new.parameters.options.isEmpty)
             }
         }
@@ -78,20 +101,27 @@ package protocol KeptDeletesLock: AnyObject, Sendable {
 /// Sendable although it is mutable: every access holds `lock`, or the caller is alone because that is nil.
 package final class KeptDeletes: @unchecked Sendable {
     package struct Statistics: Hashable, Sendable {
+        /// The deletes in the list and in the summaries.
         package var count = 0
+        /// Of the list.
         package var bytes = 0
         package var bytesMax = 0
         /// How many deletes have been kept so far, and how many were dropped.
         package var kept: UInt64 = 0
         package var dropped: UInt64 = 0
+        /// How many of the kept ones went into a summary as a hash with its date, and how many into a filter.
+        package var hashed: UInt64 = 0
+        package var filtered: UInt64 = 0
         /// When the last delete was dropped, also by an earlier process.
         package var droppedAt: Instant?
     }
 
-    /// What a hot restart passes on.
+    /// What a hot restart passes on, and a stop saves.
     package struct Contents: Sendable {
         package var deletes: [KeptDelete] = []
         package var droppedAt: Instant?
+        /// How many deletes were lost on the way to this process.
+        package var dropped: UInt64 = 0
 
         package init() {}
     }
@@ -117,45 +147,69 @@ package final class KeptDeletes: @unchecked Sendable {
     private var entries: [UInt64: Entry] = [:]
     /// By cause. Every entry that is not claimed has its hash in the queue of its cause. Other hashes are skipped.
     private var queues = KeptDelete.Cause.allCases.map { _ in Deque<UInt64>() }
+    private var summaries: DeleteSummaries
+    /// Its `count` lacks the summaries.
     private var sums = Statistics()
 
+    /// - Parameter bytesMax: of the list. The summaries take up to half as much again.
     package init(bytesMax: Int, inherited: Contents = Contents(), lock: (any KeptDeletesLock)?) {
-        self.lock = lock
+        (self.lock, summaries) = (lock, DeleteSummaries(bytesMax: bytesMax / 2))
         // A lower limit than the previous process's applies only to new deletes.
         sums.bytesMax = .max
-        for delete in inherited.deletes { add(delete, now: delete.receivedAt) }
-        (sums.bytesMax, sums.kept, sums.droppedAt) = (bytesMax, 0, inherited.droppedAt)
+        for delete in inherited.deletes {
+            guard delete.withFrame(\.isDeleteSummary) else {
+                add(delete, maySummarize: false, now: delete.receivedAt)
+                continue
+            }
+            locked { summaries.inherit(delete, slice: delete.withFrame { Slice.index(of: KeyHash.hash($0.key)) }) }
+        }
+        (sums.bytesMax, sums.kept) = (bytesMax, 0)
+        (sums.dropped, sums.droppedAt) = (inherited.dropped, inherited.droppedAt)
     }
 
     /// A quarter of the workers' buffer memory, which the links do not need in an outage.
     package static func bytesMax(workers: Int, _ buffers: BufferLimits) -> Int { workers * buffers.entryBacklogBytes }
 
-    package var statistics: Statistics { locked { sums } }
+    package var statistics: Statistics {
+        locked {
+            var statistics = sums
+            statistics.count += summaries.count
+            return statistics
+        }
+    }
 
     package var contents: Contents {
         locked {
             var contents = Contents()
-            contents.deletes = entries.keys.sorted().flatMap { entries[$0]?.deletes ?? [] }
+            contents.deletes = entries.keys.sorted().flatMap { entries[$0]?.deletes ?? [] } + summaries.deletes
             contents.droppedAt = sums.droppedAt
             return contents
         }
     }
 
     @inline(__always)
-    var isEmpty: Bool { lock?.isListEmpty ?? (sums.count == 0) }
+    package var isEmpty: Bool { lock?.isListEmpty ?? (sums.count + summaries.count == 0) }
 
-    func contains(_ hash: UInt64) -> Bool { locked { entries[hash] != nil } }
+    func contains(_ hash: UInt64) -> Bool { locked { entries[hash] != nil || summaries.contains(hash) } }
 
-    /// Keeps a delete. If the list is full, this one or a less important one is dropped and counted.
-    func add(_ delete: KeptDelete, now: Instant) {
-        let hash = delete.withFrame { KeyHash.hash($0.key) }
+    /// Keeps a delete.
+    ///
+    /// - Parameter maySummarize: if false and the list is full, this one or a less important one is dropped and counted.
+    func add(_ delete: KeptDelete, maySummarize: Bool, now: Instant) {
+        let (hash, isPlain) = delete.withFrame { (KeyHash.hash($0.key), $0.parameters.options.isEmpty) }
         locked {
             var (entry, delete) = (entries.removeValue(forKey: hash) ?? Entry(), delete)
             defer { store(entry, hash) }
-            let bytesMax = max(sums.bytesMax, sums.bytes)
+            // A summary has no conditions, so the last eighth of the list is for the deletes that have some.
+            let bytesMax = max(sums.bytesMax - (maySummarize && isPlain ? sums.bytesMax / 8 : 0), sums.bytes)
             while entry.deletes.count > (entry.isClaimed ? 1 : 0), let last = entry.deletes.last, delete.covers(last) {
                 if last.cause == .delete { delete.cause = .delete }
                 account(entry.deletes.removeLast(), -1)
+            }
+            if maySummarize, sums.bytes + delete.bytes > bytesMax {
+                if summaries.add(delete, hash: hash) { sums.filtered += 1 } else { sums.hashed += 1 }
+                sums.kept += 1
+                return
             }
             if delete.cause == .delete, sums.bytes + delete.bytes > bytesMax {
                 dropFailedSets(downTo: bytesMax - delete.bytes, now: now)
@@ -169,8 +223,11 @@ package final class KeptDeletes: @unchecked Sendable {
         }
     }
 
-    /// A delete could not be kept, or not be carried out.
-    func countDrop(now: Instant) { locked { noteDrop(now: now) } }
+    /// A delete or a summary could not be kept, or not be carried out.
+    func countDrop(of delete: RequestFrame, now: Instant) {
+        let count = delete.isDeleteSummary ? max(1, DeleteSummary(delete).count) : 1
+        locked { noteDrop(count: count, now: now) }
+    }
 
     /// Takes deletes whose slices are served, the more important ones first. They stay in the list, and each needs a `release`.
     ///
@@ -183,8 +240,16 @@ package final class KeptDeletes: @unchecked Sendable {
                 entries[hash]?.isClaimed = true
                 claimed.append(entry.deletes[0])
             }
-            for hash in wanted where claimed.count < countMax && isServed(Slice.index(of: hash)) { claim(hash) }
+            for hash in wanted where claimed.count < countMax && isServed(Slice.index(of: hash)) {
+                claim(hash)
+                guard claimed.count < countMax, summaries.contains(hash) else { continue }
+                if let summary = summaries.claim(Slice.index(of: hash)) { claimed.append(summary) }
+            }
             for cause in KeptDelete.Cause.allCases {
+                if cause == .set {
+                    let room = countMax - claimed.count
+                    claimed += summaries.claim(countMax: room, visitsMax: Self.visitsMax, isServed: isServed)
+                }
                 for _ in 0..<min(self[cause].count, Self.visitsMax) where claimed.count < countMax {
                     let hash = self[cause].removeFirst()
                     guard entries[hash]?.queue == cause else { continue }
@@ -201,8 +266,10 @@ package final class KeptDeletes: @unchecked Sendable {
     }
 
     /// - Parameter isDone: false if the delete has failed again.
-    func release(_ hash: UInt64, isDone: Bool) {
+    func release(_ delete: RequestFrame, isDone: Bool) {
+        let hash = KeyHash.hash(delete.key)
         locked {
+            if delete.isDeleteSummary { return summaries.release(Slice.index(of: hash), isDone: isDone) }
             guard var entry = entries.removeValue(forKey: hash) else { preconditionFailure("\(hash) is not claimed") }
             entry.isClaimed = false
             if isDone { account(entry.deletes.removeFirst(), -1) }
@@ -237,7 +304,9 @@ package final class KeptDeletes: @unchecked Sendable {
         }
     }
 
-    private func noteDrop(now: Instant) { (sums.dropped, sums.droppedAt) = (sums.dropped + 1, now) }
+    private func noteDrop(count: Int = 1, now: Instant) {
+        (sums.dropped, sums.droppedAt) = (sums.dropped + UInt64(count), now)
+    }
 
     private func account(_ delete: KeptDelete, _ sign: Int) {
         (sums.count, sums.bytes) = (sums.count + sign, sums.bytes + sign * delete.bytes)
@@ -245,7 +314,7 @@ package final class KeptDeletes: @unchecked Sendable {
 
     private func locked<Result>(_ body: () -> Result) -> Result {
         lock?.lock()
-        defer { lock?.unlock(isListEmpty: sums.count == 0) }
+        defer { lock?.unlock(isListEmpty: sums.count + summaries.count == 0) }
         return body()
     }
 }
