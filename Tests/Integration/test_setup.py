@@ -178,6 +178,10 @@ class InitTest(Directories):
         self.assertEqual(printed["shop"]["password"], applications(first)["shop"]["password"])
         self.assertEqual(printed["wiki"]["gateway"], "127.0.0.1:11225", "the port of blog is not reused")
 
+    def test_a_pair_is_told_of_the_witness_and_of_available(self) -> None:
+        self.assertRegex(self.henge("init", "cache1", "cache2"), r'(?s)witness.*partition = "available"')
+        self.assertNotIn("witness", self.henge("init", "cache3"))
+
     def test_a_renewal_extends_an_expiring_ca_and_keeps_a_certificate_of_another(self) -> None:
         self.init()
         authority, old = self.source / "ca.pem", self.top / "old.pem"

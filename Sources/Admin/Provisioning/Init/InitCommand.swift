@@ -145,6 +145,13 @@ struct InitCommand: ContextCommand {
                 )
             }
         }
+        if nodes.count == 2, settings.partition != .available {
+            lines += [
+                "", "Only one of two nodes votes, and the cluster stops serving if that one crashes. Add a third host,",
+                "which may be a witness (see docs/operations.md), or accept a split brain with",
+                "partition = \"available\" under [cluster] in \(path)/node.toml.",
+            ]
+        }
         if bundles.count == 1 { lines += ["", "No client can log in until you add an application with --app NAME."] }
         lines += [
             "",
