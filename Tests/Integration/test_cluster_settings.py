@@ -77,7 +77,7 @@ class ClusterSettingsTest(SettingsTest):
                     self.wait_every_node_has_every_item()
 
     def test_a_new_node_with_other_values_joins_follows_the_cluster_and_warns(self) -> None:
-        self.cluster(start=False)
+        self.cluster(start=False).set_seeds(2)
         self.start("n1", "n2")
         self.nodes.configure("n3", replicas=0, partition="available")
         self.start("n3")

@@ -102,9 +102,7 @@ class ClusterCommandsTest(ClusterTest):
 
     def test_commands_wait_for_a_newcomer_and_tell_of_its_drain(self) -> None:
         cluster = self.cluster(start=False)
-        for name in ("n1", "n2"):
-            cluster.start(name)
-        cluster.wait_settled()
+        cluster.start_first(2, WAIT_SECONDS)
         waiting, output, complaints = self.background(cluster, "status", "--wait", "--nodes", "3", "-o", "tsv")
         wait("it says what it waits for", lambda: "2 of 3 nodes are up" in complaints.read_text())
         cluster.start("n3")

@@ -77,10 +77,7 @@ class DiskTest(ClusterTest):
     def test_after_all_disks_were_full_restarts_are_refused_until_a_quorum_has_space(self) -> None:
         cluster = self.cluster(4, start=False)
         voters = ["n1", "n2", "n3"]
-        for name in voters:
-            cluster.start(name)
-        cluster.wait_ready(voters)
-        cluster.wait_settled(voters)
+        cluster.start_first(len(voters), WAIT_SECONDS)
 
         def failed() -> set[str]:
             return {member["name"] for member in cluster.status("n1")["members"] if member.get("diskFailed")}

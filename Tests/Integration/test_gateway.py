@@ -130,21 +130,27 @@ class GatewayTest(Gateways):
         self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
         self.assert_true_to(checker, cluster)
 
-    def test_gateways_choose_one_of_two_clusters_and_stay_with_it(self) -> None:
-        clusters = [self.cluster(1, replicas=0) for _ in range(2)]
-        first, second = sorted(clusters, key=lambda cluster: cluster.nodes[0].cluster)
-        for cluster, name in ((first, "first"), (second, "second")):
+    def test_gateways_follow_the_cluster_of_most_seeds(self) -> None:
+        other, own = self.cluster(1, replicas=0), self.cluster(2)
+        for cluster, name in ((other, "other"), (own, "own")):
             self.talk(cluster.nodes[0].client).set("where", name)
-        seeds = ",".join(cluster.nodes[0].cluster_address for cluster in (second, first))
-        gateways = [self.enterContext(Gateway(first, f"g{number}", seeds=seeds)) for number in range(3)]
+        seeds = ",".join(node.cluster_address for node in (*other.nodes, *own.nodes))
+        gateways = [self.enterContext(Gateway(own, f"g{number}", seeds=seeds)) for number in range(3)]
+        for gateway in gateways:
+            gateway.run("restart")
+            self.assertEqual(self.talk(gateway.client).get("where"), "own")
+        for node in own.nodes:
+            own.kill(node.name)
+            shutil.rmtree(node.data)
         for gateway in gateways:
             soon("a warning", lambda log=gateway.log: "ignoring a node of another cluster" in log.read_text())
-            gateway.run("restart")
-            self.assertEqual(self.talk(gateway.client).get("where"), "first")
-        first.kill("n1")
+            self.assertNotIn("changed to another cluster", gateway.log.read_text())
+        own.start_all()
+        own.wait_ready()
+        self.talk(own.nodes[0].client).set("where", "rebuilt")
         for gateway in gateways:
             talk = self.talk(gateway.client)
-            soon("the other cluster serves", lambda talk=talk: talk.get("where") == "second")
+            soon("the rebuilt cluster serves", lambda talk=talk: talk.get("where") == "rebuilt")
             soon("a log line", lambda log=gateway.log: "changed to another cluster" in log.read_text())
 
     def test_a_restart_with_other_seeds_leaves_the_old_cluster(self) -> None:

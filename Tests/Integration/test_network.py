@@ -110,9 +110,29 @@ class NetworkFaultTest(NetworkTest):
         self.assertEqual(last.errors, 0)
         self.assert_true_to(checker, cluster)
 
-    def test_a_pair_that_was_split_shows_nothing_old_from_the_heal_on(self) -> None:
+    def test_a_split_pair_serves_on_one_side_only(self) -> None:
+        cluster = self.cluster(2)
+        checker, keys = self.filled(cluster, 200)
+        cluster.network.split(["n1"], ["n2"])
+        for name, other in (("n1", "n2"), ("n2", "n1")):
+            self.wait_down(cluster, {other}, [name])
+        (voter,) = (member["name"] for member in cluster.status("n1")["members"] if member.get("voter"))
+        other = "n2" if voter == "n1" else "n1"
+        cluster.wait_ready([voter])
+        # Under the policy 'available', the other node would begin to serve after 3 s.
+        self.watch(5, lambda: self.assertEqual(nodes.http_get(cluster.node(other).admin, "/readyz")[0], 503))
+        session = self.session(cluster, voter)
+        for key in keys[:100]:
+            self.assertTrue(load.delete(checker, session, key))
+        cluster.network.heal()
+        cluster.wait_ready()
+        self.assert_all_there(cluster, checker, keys[100:])
+        load.sweep(checker, self.addresses(cluster), keys)
+        self.assertEqual((checker.stale, checker.foreign), (0, 0), checker.findings[:8])
+
+    def test_an_available_pair_that_was_split_shows_nothing_old_from_the_heal_on(self) -> None:
         for writer in ("n1", "n2"):
-            cluster = self.cluster(2)
+            cluster = self.cluster(2, arguments=("--partition", "available"))
             keys = [f"pair:{index}" for index in range(2_000)]
             checker = Checker(keys)
             load.fill(checker, self.addresses(cluster), keys, seed=support.seed)
@@ -338,6 +358,13 @@ class TwoClustersTest(ClusterTest):
             blue.node(name).seeds = ",".join([*own, foreign])
         blue.node("n3").seeds = foreign
         blue.start_all()
+
+        def waits() -> bool:
+            return f"{foreign} belongs to cluster red" in nodes.http_get(blue.node("n1").admin, "/readyz?verbose")[1]
+
+        # A bootstrap needs all seeds.
+        nodes.poll("n1 names the seed", time.monotonic() + WAIT_SECONDS, waits)
+        self.assertEqual(blue.run("form", "--yes", via="n1").returncode, 0)
         blue.wait_ready(["n1", "n2"])
 
         def refused() -> bool:

@@ -170,7 +170,7 @@ class PartitionTest(RecipeTest, NetworkTest):
         self.assert_nothing_lost(cluster)
 
     def split_pair(self, *, leader_writes: bool) -> None:
-        cluster = self.cluster(2)
+        cluster = self.cluster(2, arguments=("--partition", "available"))
         (follower,) = recipes.followers(cluster)
         (leader,) = (node for node in cluster.nodes if node is not follower)
         writer, idle = (leader, follower) if leader_writes else (follower, leader)

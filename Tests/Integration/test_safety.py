@@ -49,8 +49,8 @@ class SafetyTest(ClusterTest):
         cluster.wait_ready(["n1", "n2"])
         self.assert_all_there(cluster, checker, keys)
 
-    def test_a_pair_shows_nothing_old_when_each_is_killed_paused_and_stopped_in_turn(self) -> None:
-        cluster = self.cluster(2)
+    def test_an_available_pair_shows_nothing_old_when_each_is_killed_paused_and_stopped_in_turn(self) -> None:
+        cluster = self.cluster(2, arguments=("--partition", "available"))
         checker, keys = self.filled(cluster, 5_000)
         for victim, other in (("n1", "n2"), ("n2", "n1")):
             with load.Load(

@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import tempfile
 from unittest import mock
 
@@ -35,7 +36,7 @@ class StatusAdviceTest(ClusterTest):
         settings = self.directory / "henge.toml"
         settings.write_text("[cluster]\nreplicas = 1\n")
         cluster = self.cluster(arguments=("--config", str(settings), "--save-on-stop"))
-        for replicas in (2, 1):
+        for replicas in (2, 1, 0):
             settings.write_text(f"[cluster]\nreplicas = {replicas}\n")
             for name in ("n1", "n2", "n3"):
                 self.assertEqual(cluster.run("reload", via=name).returncode, 0)
@@ -49,7 +50,9 @@ class StatusAdviceTest(ClusterTest):
 
         self.filled(cluster, 100)
         for name in ("n1", "n2", "n3"):
-            cluster.stop(name)
+            cluster.signal(name, signal.SIGTERM)
+        for name in ("n1", "n2", "n3"):
+            cluster.wait_exit(name, 40)
         cluster.start("n1")
         cluster.start("n2")
         for command, via in (("status", "n1"), ("status", "n2"), ("doctor", "n1")):
@@ -59,6 +62,20 @@ class StatusAdviceTest(ClusterTest):
                 return re.search(r"start n3; otherwise, in \d+ s", " ".join(words))
 
             soon(f"the advice of {command} at {via}", advises)
+
+    def test_the_last_node_keeps_serving_and_status_names_it_after_its_stop(self) -> None:
+        cluster = self.cluster()
+        checker, keys = self.filled(cluster, 300)
+        self.assertEqual((cluster.stop("n1"), cluster.stop("n2")), (0, 0))
+        self.assert_all_there(cluster, checker, keys)
+        self.assertEqual(cluster.stop("n3"), 0)
+        cluster.start("n1")
+        cluster.start("n2")
+        for via in ("n1", "n2"):
+            soon(f"the advice at {via}", lambda via=via: re.search(r"start\s+n3", cluster.run("status", via=via).stdout))
+            self.assertEqual(cluster.run("status", via=via).returncode, 3)
+        cluster.start("n3")
+        cluster.wait_ready()
 
     def test_a_new_node_joins_with_the_exported_key_and_a_missing_zone_is_a_warning(self) -> None:
         key = generate_key(support.henge, self.directory / "cluster.key")

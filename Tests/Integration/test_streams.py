@@ -63,9 +63,7 @@ class StreamsTest(NetworkTest):
     def test_a_node_whose_udp_is_closed_joins(self) -> None:
         cluster = self.cluster(4, start=False)
         others = ["n1", "n2", "n3"]
-        for name in others:
-            cluster.start(name)
-        cluster.wait_ready(others)
+        cluster.start_first(len(others), 30)
         cluster.network.set(["n4"], others, ["udp"], cut=True)
         cluster.network.set(others, ["n4"], ["udp"], cut=True)
         began = time.monotonic()

@@ -235,11 +235,15 @@ class Cluster:
         for node in self.nodes:
             self.start(node.name)
 
+    def set_seeds(self, count: int) -> None:
+        """Makes the first nodes the only seeds, so that they bootstrap without the others."""
+        for node in self.nodes:
+            node.seeds = ",".join(seed.cluster_address for seed in self.nodes[:count])
+
     def start_first(self, count: int, timeout: float) -> None:
         """Forms a settled cluster of the first nodes, which are the only seeds. The others can join later."""
         first = self.nodes[:count]
-        for node in self.nodes:
-            node.seeds = ",".join(seed.cluster_address for seed in first)
+        self.set_seeds(count)
         for node in first:
             self.start(node.name)
         self.wait_ready([node.name for node in first], timeout)

@@ -142,7 +142,8 @@ package struct AbandonmentWatch {
     /// See `DataPlane.noteClose`.
     func noteClose(of storage: UnsafeMutablePointer<ClientSession.Storage>, now: Instant) {
         guard doubtsWritesAtClose, let since = storage.pointee.abandonment.noteClose(now: now) else { return }
-        storage.pointee.state.sentAfter = min(storage.pointee.state.sentAfter, since)
+        // A session from before a hot restart has had no activity in this process, and keeps the date that it came with.
+        if since.nanoseconds > 0 { storage.pointee.state.sentAfter = min(storage.pointee.state.sentAfter, since) }
     }
 
     /// A `SessionState.sentAfter`, or nil if its age is unknown.

@@ -1,19 +1,8 @@
-import ClusterCore
-import PeerProtocol
-
 /// How many of a shard's granted keys each gateway or node was the first to ask for.
 struct GrantShares {
     /// A gateway or node with all its workers.
     struct Owner: Hashable {
-        private let number: UInt32
-
-        init(_ caller: RemoteCaller) {
-            guard let id = caller.gateway?.gateway else {
-                number = caller.peer.value
-                return
-            }
-            number = UInt32(truncatingIfNeeded: KeyHash.mix(id.high ^ KeyHash.mix(id.low))) | GatewayLink.peerBit
-        }
+        let number: UInt32
     }
 
     /// It is never iterated.

@@ -64,3 +64,13 @@ struct GrantServer {
         turn.send(to: .link(link)) { frame.append(to: &$0) }
     }
 }
+
+extension GrantShares.Owner {
+    fileprivate init(_ caller: RemoteCaller) {
+        guard let id = caller.gateway?.gateway else {
+            self.init(number: caller.peer.value)
+            return
+        }
+        self.init(number: UInt32(truncatingIfNeeded: KeyHash.mix(id.high ^ KeyHash.mix(id.low))) | GatewayLink.peerBit)
+    }
+}
