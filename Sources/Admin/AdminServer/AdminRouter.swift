@@ -186,9 +186,6 @@ package struct AdminRouter: Sendable {
     /// The named member's response; nil if that is this node.
     private func reload(member name: String) async throws(AdministrationError) -> AdminResponse? {
         guard let answer = try await administration.asNode?.ask(node: name, Self.reloadQuestion) else { return nil }
-        guard answer.status != 404 else {
-            throw .refused(check: "release", detail: "\(name) runs an older release: run 'henge reload' on its host")
-        }
         let type = answer.status >= 400 ? Self.problemType : "application/json"
         return AdminResponse(status: answer.status, contentType: type, body: answer.body)
     }

@@ -46,8 +46,6 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
     package var description: String
     /// An address that accepted the connection, but does not seem to be an admin port.
     var doubtfulAddress: HostAndPort?
-    /// The node does not have the route that was requested.
-    var isUnknownRoute = false
     /// The name of the node's safety check that has refused.
     var check: String?
 
@@ -63,10 +61,6 @@ package struct CommandContext: Sendable {
     package var version: String
     /// The commit that it was built from.
     package var commit = "unknown"
-    /// The protocol versions that members advertise at the cluster versions that it supports.
-    package var protocolVersions = 1...1
-    /// The cluster version that the programs of the other members must support.
-    package var oldestMemberVersion = 1
     package var environment: [String: String]
     package var host: HostFacts
     /// The options of memcached on the command line, which the argument parser does not see.

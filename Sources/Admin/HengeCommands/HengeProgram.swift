@@ -1,5 +1,6 @@
 import AdminServer
 package import ArgumentParser
+import ClusterCore
 package import Settings
 
 // The command line.
@@ -120,11 +121,13 @@ struct VersionView: ContextCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         context.output("henge \(context.version) (commit \(context.commit))\n")
         guard compatible else { return .done }
-        let spoken = context.protocolVersions
         let status = try await client.admin(in: context).status()
-        let strangers = status.members.filter { member in
-            member.lifecycle != .left && !(member.protocolVersion.map(spoken.contains) ?? false)
+        // A node that serves and reports no cluster version is from before there were several.
+        if let number = status.clusterVersion ?? (status.ready ? 1 : nil), number < ClusterVersion.oldest.number {
+            throw CommandError(.refused, OldCluster.refusal(at: ClusterVersion(UInt16(clamping: number))))
         }
+        let newest = Int(ClusterVersion.newest.peerProtocol)
+        let strangers = status.members.filter { $0.lifecycle != .left && $0.protocolVersion ?? .max > newest }
         guard strangers.isEmpty else {
             let names = strangers.map { member in
                 PlainText.safe(member.name) + " uses version " + (member.protocolVersion.map { "\($0)" } ?? "unknown")
@@ -132,30 +135,11 @@ struct VersionView: ContextCommand {
             throw CommandError(
                 .refused,
                 """
-                henge \(context.version) supports cluster protocol versions \(spoken.lowerBound) to \
-                \(spoken.upperBound), but \(names.joined(separator: ", "))
-                """
-            )
-        }
-        let outdated = Self.members(of: status, below: context.oldestMemberVersion)
-        guard outdated.isEmpty else {
-            throw CommandError(
-                .refused,
-                """
-                henge \(context.version) cannot share a cluster with the release on \
-                \(outdated.map { PlainText.safe($0) }.joined(separator: ", ")); upgrade all members to 0.5 first
+                henge \(context.version) supports cluster protocol versions \(ClusterVersion.oldest.peerProtocol) to \
+                \(newest), but \(names.joined(separator: ", "))
                 """
             )
         }
         return .done
-    }
-
-    /// The members whose programs do not support a cluster version. A single node never meets its successor.
-    private static func members(of status: ClusterStatus, below version: Int) -> [String] {
-        let names = status.members.filter { $0.lifecycle != .left }.map(\.name)
-        guard names.count > 1 else { return [] }
-        // Release 0.2 has only version 1, and does not report it.
-        guard let upgrade = status.upgrade else { return version > 1 ? names : [] }
-        return upgrade.members.filter { $0.supportedVersion ?? version < version }.map(\.name)
     }
 }

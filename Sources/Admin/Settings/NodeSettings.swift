@@ -332,7 +332,7 @@ package enum CASBits: String, CaseIterable, Hashable, Sendable {
 
 /// How a full store compresses values.
 package enum ValueCompression: String, CaseIterable, Hashable, Sendable {
-    /// `lz4` from cluster version 5 on, if the cluster has replicas.
+    /// `lz4` if the cluster has replicas.
     case auto
     case off
     case lz4

@@ -460,8 +460,7 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 what becomes of the items after the quorum was lost for longer than a failover takes: keep, flush (all \
-                but sessions) or auto (flush if more than half of the weight has lost its memory); needs cluster \
-                version 5
+                but sessions) or auto (flush if more than half of the weight has lost its memory)
                 """
         ),
         Setting(
@@ -487,7 +486,7 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 true to move the slices away from a node that is far slower than the others, or whose disk fails, \
-                until it has recovered; false to only warn; needs cluster version 4
+                until it has recovered; false to only warn
                 """
         ),
         Setting(
@@ -585,7 +584,7 @@ package enum SettingsTable {
             help: """
                 prefixes of the keys that applications cannot compute again, at most 64, which match at a key's start \
                 or after a colon; cache-aside and the flush after an outage spare these keys; a value replaces the \
-                default, which has the sessions of Rails, Django, PHP and Rack; needs cluster version 5
+                default, which has the sessions of Rails, Django, PHP and Rack
                 """
         )
     ]
@@ -614,8 +613,7 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 prefixes of the keys whose stale sets, duplicate queries and refill times are measured without \
-                changing any reply, at most 64, or '*' for all keys; keys under --cache-aside stay protected; needs \
-                cluster version 4
+                changing any reply, at most 64, or '*' for all keys; keys under --cache-aside stay protected
                 """
         ),
         Setting(
@@ -627,8 +625,7 @@ package enum SettingsTable {
             scope: .adopted,
             reload: .value,
             help: """
-                prefixes of the keys that are neither protected nor observed, such as locks and counters, at most 64; \
-                needs cluster version 4
+                prefixes of the keys that are neither protected nor observed, such as locks and counters, at most 64
                 """
         ),
         Setting(
@@ -641,7 +638,7 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 a value of a protected key that is stored within this time after an update or delete expires when the \
-                time is over, at most 60s; keep it above the slowest query; 0 turns it off; needs cluster version 4
+                time is over, at most 60s; keep it above the slowest query; 0 turns it off
                 """
         ),
         Setting(
@@ -667,8 +664,7 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 prefixes of the protected keys whose reads never wait, at most 64, which match at a key's start or \
-                after a colon; a value replaces the default, which has the fragments of Django and Rails, and needs \
-                cluster version 5
+                after a colon; a value replaces the default, which has the fragments of Django and Rails
                 """
         ),
         Setting(
@@ -819,7 +815,7 @@ package enum SettingsTable {
             reload: .value,
             help: """
                 off; lz4 to compress values in memory when the store is full, so that it holds more items; or auto, which \
-                is lz4 from cluster version 5 on if the cluster has replicas
+                is lz4 if the cluster has replicas
                 """
         ),
         Setting(
@@ -839,7 +835,7 @@ package enum SettingsTable {
             help: """
                 shares of the memory that other keys can borrow but not take, such as \
                 tenant:blog=10%,prefix:page:=15%,sessions=10%; at most 16 of at least 3% each, and 97% together; \
-                suspended while a member has a disk tier; needs cluster version 5
+                suspended while a member has a disk tier
                 """
         ),
         Setting(

@@ -7,18 +7,20 @@ package struct ClusterVersion: Hashable, Comparable, Sendable, CustomStringConve
 
     package init(_ number: UInt16) { self.number = number }
 
-    /// The version of every log that records none.
+    /// The version of every log that records none. A node that has no log yet has it too.
     package static let first = ClusterVersion(1)
     /// The log records the cluster's id, `replicas`, `partition` and `fence-delay`.
     package static let second = ClusterVersion(2)
     /// The cluster-wide settings are tagged fields.
     package static let third = ClusterVersion(3)
-    /// Primaries take deletes that a coordinator has kept through an outage.
+    /// The log records one quarantine.
     package static let fourth = ClusterVersion(4)
     /// The version of release 0.6.
     package static let fifth = ClusterVersion(5)
     /// The version of release 0.7. Whatever 0.6 cannot read waits for it.
     package static let sixth = ClusterVersion(6)
+    /// The oldest version at which this program serves. It reads a log of an older one, and raises that to this version.
+    package static let oldest = fifth
     /// The newest version that this program supports.
     package static let newest = sixth
 

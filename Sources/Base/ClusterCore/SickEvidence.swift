@@ -7,7 +7,7 @@ package struct SickEvidence: Hashable, Sendable, CustomStringConvertible {
         case largePackets
         case failingDisk
         case slowDisk
-        /// The node is fenced or silent again and again. From cluster version 5 on.
+        /// The node is fenced or silent again and again.
         case flapping
     }
 

@@ -145,10 +145,9 @@ extension ClusterLog {
         }
     }
 
-    /// Whether this node sends its present table to nodes without a log. Earlier programs take any sender for a voter.
+    /// Whether this node sends its present table to nodes without a log.
     private func relaysTable(_ now: Instant) -> Bool {
-        pace.isLarge && table.profile?.version ?? .first >= .third && arrival == nil && !branching.isOver
-            && (isVoter || quorumUntil > now)
+        pace.isLarge && arrival == nil && !branching.isOver && (isVoter || quorumUntil > now)
     }
 
     private mutating func relayTable(

@@ -32,7 +32,7 @@ extension ClusterLog {
     /// A restarted node has applied only its snapshot, and must not fall back to what that says.
     package var newestProfile: ClusterProfile? {
         guard let pending = pendingProfile, pending.index > appliedIndex,
-            pending.profile.version >= table.profile?.version ?? .first
+            pending.profile.version >= table.version
         else { return table.profile }
         return pending.profile
     }

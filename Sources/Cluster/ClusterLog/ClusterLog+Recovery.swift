@@ -29,7 +29,7 @@ extension ClusterLog {
         stamp.senderGeneration = table.newestGeneration(of: id)
         stamp.receiverGeneration = table.newestGeneration(of: receiver)
         stamp.servingMilliseconds = servingMilliseconds
-        stamp.version = newestProfile?.version ?? .first
+        stamp.version = newestProfile?.version ?? table.version
         stamp.hasQuorum = quorumUntil > present
         stamp.isIntact = !raft.isCatchingUp
         stamp.isStuck = isStuck && !stamp.hasQuorum

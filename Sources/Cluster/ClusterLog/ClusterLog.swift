@@ -269,7 +269,7 @@ package struct ClusterLog: ~Copyable, Sendable {
                 Result { () throws(MalformedBytes) in try SliceTable(decoding: bytes) }
             }.get()
         guard table.sliceCount == configuration.sliceCount,
-            table.profile?.version ?? .first <= configuration.newestVersion
+            table.version <= configuration.newestVersion
         else { throw MalformedBytes() }
         table.rules = configuration.rules
         return table
@@ -874,9 +874,11 @@ package struct ClusterLog: ~Copyable, Sendable {
         guard appliedIndex > 0, nextOwnProposal <= now else { return }
         if let arrival, let emptied = arrival.emptied, !table.branches.hasReturned(nodeGeneration) {
             let waited = now.milliseconds(since: started)
-            guard let lost = arrival.lost.report(to: table, waitedMilliseconds: waited) else { return }
+            // At an older version, the report would not empty the slices that wait for a node.
+            guard table.version >= .oldest, let lost = arrival.lost.report(to: table, waitedMilliseconds: waited)
+            else { return }
             nextOwnProposal = now.advanced(byMilliseconds: configuration.retryMilliseconds)
-            _ = record(table.entries(forReturnOf: nodeGeneration, emptied: emptied, lost: lost), now, &effects)
+            _ = record([.comeBack(nodeGeneration, emptied: emptied, lost: lost)], now, &effects)
             return
         }
         // Without contact to a quorum, this generation would be fenced again, and so would the next.

@@ -18,7 +18,7 @@ package struct LogStamp: Hashable, Sendable {
     package var receiverGeneration: UInt64 = 0
     /// For how long nodes that follow the sender's log have been serving; its items are no older.
     package var servingMilliseconds: UInt64 = 0
-    package var version = ClusterVersion.first
+    package var version = ClusterVersion.oldest
     /// Whether a quorum of voters answers the sender's pings.
     package var hasQuorum = false
     /// Whether the sender's log has everything that it ever acknowledged, so that it may vote.

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What the log records about the whole cluster, from cluster version 2 on.
+/// What the log records about the whole cluster.
 package struct ClusterProfile: Hashable, Sendable {
     package var version: ClusterVersion
     /// Stays the same through forks and recoveries.
@@ -16,14 +16,14 @@ package struct ClusterProfile: Hashable, Sendable {
     /// A version that this program does not support is malformed: what follows it may mean anything.
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
         version = ClusterVersion(try reader.integer())
-        guard version >= .second, version <= .newest else { throw MalformedBytes() }
+        guard version.hasProfile, version <= .newest else { throw MalformedBytes() }
         id = try reader.integer()
-        settings = try ClusterSettings(&reader, as: .init(version))
+        settings = version.hasFourByteSettings ? try ClusterSettings(fourBytes: &reader) : try ClusterSettings(&reader)
     }
 
     func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(version.number)
         buffer.appendInteger(id)
-        settings.append(to: &buffer, as: .init(version))
+        if version.hasFourByteSettings { settings.appendFourBytes(to: &buffer) } else { settings.append(to: &buffer) }
     }
 }

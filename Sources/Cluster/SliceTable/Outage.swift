@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A loss of the quorum that has lasted longer than a failover, and what became of the items. From cluster version 5 on.
+/// A loss of the quorum that has lasted longer than a failover, and what became of the items.
 package struct Outage: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// The items were kept, although that many writes of clients had failed.

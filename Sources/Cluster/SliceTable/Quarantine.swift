@@ -1,11 +1,10 @@
 package import ClusterCore
 
-/// The latest quarantine of a node, from cluster version 4 on. It applies to all generations of that node.
+/// The latest quarantine of a node. It applies to all generations of that node.
 package struct Quarantine: Hashable, Sendable {
-    /// The last three need cluster version 5.
     package enum State: UInt8, Sendable {
         case lifted
-        /// Each member takes the node out of its ring after the re-replication delay.
+        /// Each member takes the node out of its ring after the re-replication delay. Only logs of version 4 have it.
         case timed
         /// The node stays in the ring, so its slices are not copied to other nodes.
         case inRing
@@ -14,7 +13,7 @@ package struct Quarantine: Hashable, Sendable {
         case outOfRing
     }
 
-    /// The most nodes that are quarantined at a time, from cluster version 5 on.
+    /// The most nodes that are quarantined at a time.
     package static let activeMax = 4
     /// The table keeps so many lifted quarantines, to recognize relapses.
     static let liftedMax = 8
@@ -65,12 +64,6 @@ extension SliceTable {
     package var quarantinedNodes: [NodeID] { quarantines.filter(\.isActive).map(\.node) }
 
     package func isQuarantined(_ node: NodeID) -> Bool { quarantines.contains { $0.isActive && $0.node == node } }
-
-    /// How many quarantines the table can hold, lifted ones included.
-    var quarantinesMax: Int {
-        let version = profile?.version ?? .first
-        return version >= .fifth ? Quarantine.activeMax + Quarantine.liftedMax : version >= .fourth ? 1 : 0
-    }
 
     /// Applies a `quarantine` entry.
     mutating func record(_ new: Quarantine) {

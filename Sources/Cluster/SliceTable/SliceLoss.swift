@@ -37,26 +37,6 @@ package struct BranchLosses: Hashable, Sendable {
 }
 
 extension SliceTable {
-    /// With more runs than this, one entry covers all slices between them.
-    private static let returnRunsMax = 256
-
-    /// The command with which a generation reports the writes of the branch that it has left.
-    package func entries(forReturnOf own: NodeGeneration, emptied: [Range<Int>], lost: [SliceLoss]) -> [TableEntry] {
-        let report = TableEntry.comeBack(own, emptied: emptied, lost: lost)
-        guard !emptiesWaitingSlices else { return [report] }
-        // Otherwise a slice that waits for a node would resume with its old items. Any node with slices can take it.
-        var runs = (emptied + unreported(of: lost)).sorted { $0.lowerBound < $1.lowerBound }
-        let holders = (0..<sliceCount).lazy.flatMap { self[$0].inSync }.map(nodeGeneration(in:))
-        guard let first = runs.first, let holder = holders.first(where: { $0.node != own.node }) else {
-            return [report]
-        }
-        if runs.count > Self.returnRunsMax { runs = [first.lowerBound..<(runs.map(\.upperBound).max() ?? sliceCount)] }
-        return [report, .startEmpty(runs.map { SliceAssignment($0, to: [holder]) }, knownIndex: .max)]
-    }
-
-    /// Whether `comeBack` empties slices without replicas too. Release 0.5 does not, and all tables must be the same.
-    var emptiesWaitingSlices: Bool { profile?.version ?? .first >= .fifth }
-
     /// The lost slices for which no replica is a member of this branch.
     func unreported(of lost: [SliceLoss]) -> [Range<Int>] {
         lost.filter { !$0.nodeGenerations.contains { slot(of: $0) != nil } }.flatMap(\.slices)

@@ -4,9 +4,7 @@ package import ClusterCore
 // because later entries rely on that.
 
 extension SliceTable {
-    /// The first byte: the layout of a table without a profile, which programs of cluster version 1 can read.
-    private static let plainLayout: UInt8 = 2
-    /// The same with the profile after that byte.
+    /// The first byte of a snapshot. The profile follows it.
     package static let newestLayout: UInt8 = 3
     /// Stands for no node.
     private static let nobody = NodeSlot.max

@@ -94,9 +94,6 @@ package struct SliceTable: Hashable, Sendable {
         }
     }
 
-    /// Whether the cluster version allows `outages`.
-    var hasOutages: Bool { profile?.version ?? .first >= .fifth }
-
     /// The cluster's id; nil without a log. At cluster version 1 it is derived from the bootstrap.
     package var clusterID: UInt64? { profile?.id ?? branches.all.first?.branchID }
 
@@ -223,7 +220,7 @@ package struct SliceTable: Hashable, Sendable {
 
     /// Applies a `configure` entry.
     package mutating func adopt(_ new: ClusterProfile) {
-        guard new.version >= profile?.version ?? .first else { return }
+        guard new.version >= version else { return }
         profile = ClusterProfile(version: new.version, id: profile?.id ?? new.id, settings: new.settings)
     }
 

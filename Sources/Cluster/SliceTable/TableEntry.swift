@@ -27,11 +27,11 @@ package enum TableEntry: Hashable, Sendable {
     /// Raises the cluster version or changes the cluster's settings. The version never falls, and the id never changes.
     /// A version is proposed only when all members support it.
     case configure(ClusterProfile)
-    /// Begins, changes or lifts a quarantine. Cluster version 4 allows one at a time, and version 5 `Quarantine.activeMax`.
+    /// Begins, changes or lifts a quarantine.
     case quarantine(Quarantine)
-    /// No slice waits any longer for the next generation of a quarantined node. From cluster version 4 on.
+    /// No slice waits any longer for the next generation of a quarantined node.
     case abandon(NodeGeneration)
-    /// Records the end of an outage, which may flush all items but sessions. From cluster version 5 on.
+    /// Records the end of an outage, which may flush all items but sessions.
     case outage(Outage)
 }
 

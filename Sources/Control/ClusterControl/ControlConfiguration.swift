@@ -19,7 +19,7 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var commonSettings = ""
     /// All settings, as lines `key = value`, for other nodes to show.
     package var all = ""
-    /// Further settings that must be equal. `commonSettings` lacks them, because earlier releases compare that text as a
+    /// Further settings that must be equal. `commonSettings` lacks them, because release 0.6 compares that text as a
     /// whole.
     package var furtherCompared: [ComparedSetting] = []
     /// For how long all members must support a new cluster version before the leader raises it.
@@ -83,8 +83,6 @@ package struct ControlConfiguration: Sendable {
     package var listenMilliseconds: UInt64 = 1000
     /// The simulator lowers it to play the previous release.
     package var newestVersion = ClusterVersion.newest
-    /// The simulator lowers it to get a cluster such as an older release has bootstrapped.
-    package var bootstrapVersionMax = ClusterVersion.newest
     /// Only simulations and tests switch a rule off.
     package var rules: ClusterRules = .all
 
@@ -92,8 +90,8 @@ package struct ControlConfiguration: Sendable {
 
     /// What this node is configured with, which may differ from the cluster's settings.
     ///
-    /// - Parameter version: decides the defaults that depend on it. The result is not limited to it.
-    func clusterSettings(at version: ClusterVersion) -> ClusterSettings {
+    /// - Parameter version: decides the defaults that depend on it.
+    func ownSettings(at version: ClusterVersion) -> ClusterSettings {
         var settings = ClusterSettings(
             replicas: changeable.replicas ?? replication.replicas,
             partition: changeable.partition ?? replication.partition,
@@ -103,10 +101,5 @@ package struct ControlConfiguration: Sendable {
         (settings.sessions, settings.afterOutage) = (changeable.sessions, changeable.afterOutage)
         settings.reservations = changeable.reservations
         return settings.with(changeable.cacheAside)
-    }
-
-    /// The part of them that a cluster of that version can follow.
-    func ownSettings(at version: ClusterVersion) -> ClusterSettings {
-        clusterSettings(at: version).limited(to: version)
     }
 }

@@ -37,8 +37,6 @@ package enum ControlEvent: Sendable {
     case settingsChanged(ClusterSettings)
     /// This node's settings differ from the cluster's.
     case settingsDiffer(String)
-    /// This node is configured with cache-aside, which the cluster version does not allow yet.
-    case cacheAsideAwaitsUpgrade
     /// A member has a disk tier, so `store.reserve` has no effect.
     case reservationsSuspended
     /// Writing the cluster log to its disk has failed.

@@ -80,7 +80,7 @@ package struct ControlPlane: ~Copyable {
     }
 
     /// `own` is the node's record, joining and alive, with a generation that is on disk; `stored` what the disk of the
-    /// cluster log holds.
+    /// cluster log holds, and `storedVersion` the cluster version of the data directory.
     package init(
         configuration: ControlConfiguration,
         membership: MembershipConfiguration,
@@ -89,7 +89,7 @@ package struct ControlPlane: ~Copyable {
         remembered: [Endpoint],
         stored: StoredLog = StoredLog(),
         memory: ClusterMemory = ClusterMemory(),
-        version: ClusterVersion = .first,
+        storedVersion: ClusterVersion,
         now: Instant,
         randomSeed: UInt64
     ) {
@@ -122,9 +122,10 @@ package struct ControlPlane: ~Copyable {
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
         let clusterID = local.log.table.clusterID ?? memory.clusterID
         localLog = consume local
+        let version = max(storedVersion, .oldest)
         let settings = profile?.settings ?? configuration.ownSettings(at: version)
         profiles = ProfileTracker(
-            version: version,
+            storedVersion: storedVersion,
             settings: settings,
             retryMilliseconds: configuration.log.retryMilliseconds
         )
@@ -165,11 +166,6 @@ package struct ControlPlane: ~Copyable {
         if configuration.changeable.savesOnStop, configuration.rules.awaitsSavedSlices, memory.members != nil {
             let until = now.advanced(byMilliseconds: configuration.changeable.rereplicationDelayMilliseconds)
             localLog.log.savedSlices = SavedSliceWait(until: until)
-        }
-        if version > .first {
-            // A node that has not started seeking sends nothing.
-            var effects: [MembershipEffect] = []
-            self.membership.setClusterVersion(version, now: now, effects: &effects)
         }
     }
 
@@ -386,14 +382,15 @@ package struct ControlPlane: ~Copyable {
     mutating func refreshLease(_ call: inout ControlCall) {
         let wasValid = leaseUntil > call.now.instant
         let (isServing, policy) = (lifecycle.mayServe, profiles.settings.afterOutage)
-        let failover = clusterVersion >= .fifth ? failoverMillisecondsMax : nil
+        // Older versions have no flush after an outage, so the start that raises such a log keeps all items.
+        let failover = profiles.storedVersion >= .fifth ? failoverMillisecondsMax : nil
         recovery.review.note(
             quorumUntil: log.quorumUntil,
             failoverMilliseconds: failover,
             policy: policy,
             now: call.now
         )
-        let isWithheld = recovery.review.withholdsService(now: call.now.instant)
+        let isWithheld = log.table.version < .oldest || recovery.review.withholdsService(now: call.now.instant)
         var until = isServing && !isWithheld ? localLog.leaseUntil : Instant(nanoseconds: 0)
         if configuration.replication.rules.leaseAwaitsShards {
             let action = replication.checkLease(isGranted: until > call.now.instant, isPublished: wasValid)
@@ -451,20 +448,20 @@ package struct ControlPlane: ~Copyable {
             where peers.contains { $0.nodeGeneration.node == id && $0.isStopping && !$0.isGone }:
                 note(.stopped(name: name), &call)
             case .event(let event): note(event, &call)
-            case .stop(let reason):
-                guard !isStopped else { continue }
-                isStopped = true
-                switch reason {
-                case .clone(let endpoint): call.effects.append(.restartAsNewNode(.clone(of: endpoint)))
-                case .superseded: call.effects.append(.restartAsNewNode(.superseded))
-                default: call.effects.append(.fail(reason.description))
-                }
+            case .stop(.clone(let endpoint)): stop(with: .restartAsNewNode(.clone(of: endpoint)), &call)
+            case .stop(.superseded): stop(with: .restartAsNewNode(.superseded), &call)
+            case .stop(let reason): stop(with: .fail(reason.description), &call)
             case .formed:
                 recovery.noteFormed()
                 call.effects.append(.log(membership.mayFound ? .formed : .resumed))
             case .joinedExisting: call.effects.append(.log(.joinedExisting))
             }
         }
+    }
+
+    /// Ends the process by that effect, unless an earlier one does.
+    mutating func stop(with effect: ControlEffect, _ call: inout ControlCall) {
+        if !Swift.exchange(&isStopped, with: true) { call.effects.append(effect) }
     }
 
     /// Logs an event, and counts it in `outcome`.

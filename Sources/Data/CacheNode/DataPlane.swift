@@ -225,7 +225,6 @@ package struct DataPlane: ~Copyable {
         _ turn: inout Turn,
         finish: @escaping (PrefixFlushResult) -> Void
     ) {
-        guard topology.clusterVersion >= .fifth else { return finish(.awaitsUpgrade) }
         guard router.hasRoomForFlush else { return finish(.failed) }
         router.flush(.administrator(finish), scope: .matching(filter), exptime: 0, &sessions.responder, &turn)
     }

@@ -104,9 +104,9 @@ package final class Topology: Sendable {
     package let failoverMillisecondsMax: UInt64
     /// The memory and disk of all members, divided by `ownerCount`; 0 if it is unknown.
     package let capacityBytes: UInt64
-    /// The cluster's settings. They are off before cluster version 3, whose frames carry the bounds of misses.
+    /// The cluster's settings.
     package let cacheAside: CacheAsideSettings
-    /// The cluster's setting. It is empty before cluster version 5, and at a gateway while cache-aside is off.
+    /// The cluster's setting. It is empty at a gateway while cache-aside is off.
     package let sessions: SessionPrefixes
 
     package init(
@@ -120,7 +120,7 @@ package final class Topology: Sendable {
         ownerCount: Int,
         desired: [PeerNumber],
         clients: Clients = Clients(),
-        clusterVersion: ClusterVersion = .first,
+        clusterVersion: ClusterVersion = .oldest,
         replicas: Int = 1,
         needsPrimaryResponses: Bool = false,
         isCutOff: Bool = false,
@@ -150,8 +150,8 @@ package final class Topology: Sendable {
         self.seesQuorum = seesQuorum
         self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
         self.capacityBytes = capacityBytes
-        self.cacheAside = cacheAside.limited(to: clusterVersion)
-        self.sessions = clusterVersion >= .fifth ? sessions : .empty
+        self.cacheAside = cacheAside
+        self.sessions = sessions
     }
 
     package func peer(_ number: PeerNumber) -> Peer? {

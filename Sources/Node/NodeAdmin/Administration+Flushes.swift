@@ -9,17 +9,10 @@ import Settings
 // Flushes by prefix.
 
 extension Administration {
-    private static let awaitsUpgrade = """
-        a flush by prefix needs cluster version \(ClusterVersion.fifth): upgrade all nodes and gateways, then run \
-        'henge upgrade finalize'
-        """
-
     package func flush(_ request: PrefixFlushRequest) async throws(AdministrationError) {
         try await checkService(tenant: request.tenant)
-        guard let filter = filter(of: request) else { throw .refused(check: "version", detail: Self.awaitsUpgrade) }
-        switch await node.flush(filter) {
+        switch await node.flush(try filter(of: request)) {
         case .done: return
-        case .awaitsUpgrade: throw .refused(check: "version", detail: Self.awaitsUpgrade)
         case .awaitsSweep:
             throw .refused(
                 check: PrefixFlushRequest.awaitsSweep,
@@ -35,9 +28,7 @@ extension Administration {
 
     package func preview(_ request: PrefixFlushRequest) async throws(AdministrationError) -> Preview {
         try await checkService(tenant: request.tenant)
-        guard let filter = filter(of: request) else {
-            return Preview(refusal: Self.awaitsUpgrade, command: request.command)
-        }
+        let filter = try filter(of: request)
         let estimate = node.shared.shards.flatMap { FlushEstimate(filter, in: $0, now: node.shared.now) }
         let scope = request.tenant == nil && !tenants.isEmpty ? "in all tenants" : "on all nodes"
         let lines: [Preview.Line] = [
@@ -54,9 +45,8 @@ extension Administration {
         return preview
     }
 
-    /// Nil below cluster version 5.
-    private func filter(of request: PrefixFlushRequest) -> FlushFilter? {
-        guard let topology = node.shared.topology, topology.clusterVersion >= .fifth else { return nil }
+    private func filter(of request: PrefixFlushRequest) throws(AdministrationError) -> FlushFilter {
+        guard let topology = node.shared.topology else { throw .unavailable("the node is starting") }
         return FlushFilter(
             prefixes: request.prefixes.map(\.bytes),
             except: request.except.map(\.bytes),

@@ -125,7 +125,7 @@ package final class Administration: NodeAdministration {
             status.cacheAside?.noWaitPrefixes = settings.noWaitPrefixes
         }
         // A node that has never had a log does not know the cluster's version.
-        if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version > .first {
+        if let snapshot, snapshot.logIndex > 0 || snapshot.upgrade.version >= .oldest {
             status.clusterVersion = Int(snapshot.upgrade.version.number)
             status.upgrade = UpgradeReport(snapshot.upgrade)
         }
@@ -225,9 +225,7 @@ package final class Administration: NodeAdministration {
             throw .refused(check: order == .undrain ? "state" : "copies", detail: refusal.description)
         }
         guard let task = await node.snapshot()?.drains.last(where: { $0.node == name }) else {
-            throw .unavailable(
-                "\(name) accepted the request but runs an older version of henge: query that node for progress"
-            )
+            throw .unavailable("\(name) accepted the request but has not reported its task: query that node")
         }
         return TaskReport(task)
     }

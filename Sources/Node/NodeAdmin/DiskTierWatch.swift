@@ -19,7 +19,7 @@ struct DiskTierWatch {
     func run() async {
         guard let first = measure() else { return }
         var tracker = DiskProblemTracker(first: first.sample)
-        var (logged, awaitedUpgrade) = (Set<DiskTierReport.Problem>(), false)
+        var logged: Set<DiskTierReport.Problem> = []
         while !Task.isCancelled, case (var report, let sample)? = measure() {
             report.problems = tracker.note(sample, now: SystemClock.monotonic())
             node.note(diskTier: report)
@@ -29,17 +29,6 @@ struct DiskTierWatch {
                 } else if logged.remove(problem) != nil {
                     logger.notice(Self.messages(problem).ended)
                 }
-            }
-            if report.state != .waiting {
-                if exchange(&awaitedUpgrade, with: false) { logger.notice("the disk tier is in use now") }
-            } else if !awaitedUpgrade, await node.isBelowDiskTierVersion() {
-                awaitedUpgrade = true
-                logger.warning(
-                    """
-                    the disk tier is unused, because it needs cluster version 3: upgrade all nodes and gateways, then \
-                    run 'henge upgrade finalize'
-                    """
-                )
             }
             try? await Task.sleep(for: Self.interval)
         }

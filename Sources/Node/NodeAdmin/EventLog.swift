@@ -153,10 +153,6 @@ package final class EventLog: Sendable {
                 "this node's settings differ from the cluster's; following the cluster's",
                 metadata: ["difference": "\(difference)"]
             )
-        case .cacheAsideAwaitsUpgrade:
-            logger.warning(
-                "cache-aside settings that need a newer cluster version stay off until 'henge upgrade finalize'"
-            )
         case .reservationsSuspended:
             logger.warning("reservations are suspended while a member has a disk tier; 'henge status' names it")
         case .logFailed:

@@ -83,9 +83,9 @@ final class PrefixWatch: Sendable {
         return hasTraffic(reports) ? prefixes.filter { !used.contains($0) } : []
     }
 
-    /// The same for exceptions. Release 0.5 does not report them, so they count as matched there.
+    /// The same for exceptions.
     static func unmatched(_ exceptions: [String], in reports: [StatisticsReport]) -> [String] {
-        let matched = Set(reports.flatMap { $0.matchedExceptions ?? exceptions })
+        let matched = Set(reports.flatMap { $0.matchedExceptions ?? [] })
         return hasTraffic(reports) ? exceptions.filter { !matched.contains($0) } : []
     }
 
@@ -106,9 +106,8 @@ final class PrefixWatch: Sendable {
             }
     }
 
-    /// Release 0.4 does not count matches, so its prefixes count as used.
     private static func used(_ protected: [CacheAsideReport], _ observed: [ObservationReport]) -> [String] {
-        protected.filter { $0.$matches != 0 }.map(\.prefix) + observed.filter { $0.matches > 0 }.map(\.prefix)
+        protected.filter { $0.matches > 0 }.map(\.prefix) + observed.filter { $0.matches > 0 }.map(\.prefix)
     }
 
     private func unmatchedHere(_ exceptions: [String]) -> [String] {

@@ -176,7 +176,7 @@ package final class Node: Restartable {
             remembered: configuration.remembered,
             stored: configuration.storedLog,
             memory: configuration.memory,
-            version: configuration.storedVersion,
+            storedVersion: configuration.storedVersion,
             now: SystemClock.monotonic(),
             randomSeed: configuration.randomSeed
         )
@@ -266,7 +266,6 @@ package final class Node: Restartable {
         )
         return RestartFacts(
             isReady: snapshot.isReady,
-            needsEqualSettings: snapshot.upgrade.version == .first && snapshot.members.count > 1,
             willHandOff: snapshot.replicas > 0 && snapshot.ringSize > 1 && turn == .restart
         )
     }
@@ -439,10 +438,6 @@ package final class Node: Restartable {
     /// The other members get this with the node's next report.
     package func note(diskTier: DiskTierReport) {
         _ = post(.ask { plane, _ in plane.note(diskTier: diskTier) })
-    }
-
-    package func isBelowDiskTierVersion() async -> Bool {
-        await look { plane, _ in plane.isBelowDiskTierVersion } ?? false
     }
 
     /// See `SharedState.isLively`.

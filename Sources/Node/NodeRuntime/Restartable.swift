@@ -16,8 +16,6 @@ package protocol Restartable: AnyObject, Sendable {
 package struct RestartFacts: Sendable {
     /// Whether the process has completed its start.
     package var isReady: Bool
-    /// Whether the members refuse a node whose cluster-wide settings differ from theirs.
-    package var needsEqualSettings = false
     /// Whether replicas will take its slices. It then forwards requests for at least 100 ms before it is replaced.
     package var willHandOff = false
 }

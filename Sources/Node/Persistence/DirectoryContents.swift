@@ -65,7 +65,7 @@ package struct DirectoryContents {
         manifest: RestartManifest?
     ) {
         var next = stored ?? NodeIdentity()
-        if next.hasLog == nil { Self.migrate(&next, log: log) }
+        if next.hasLog == nil { next.migrate(log: log) }
         isLogLost = next.hasLog == true && log.journal == nil
         if isLogLost { next.renew() }
         lastGeneration = stored?.id == next.id ? stored?.nodeGeneration : nil
@@ -90,21 +90,6 @@ package struct DirectoryContents {
         guard !hasJoined, keyRing == KeyRing(keyRing.activeKey) else { return keyRing }
         // A keyring that no start of this node has left may be the only key that it has.
         return fromSettings ?? (stored?.hasLog == true ? nil : keyRing)
-    }
-
-    /// Fills in what earlier releases did not store. The first release had no cluster log, so its node has cast no vote
-    /// and keeps its id. The second remembered its members only by address.
-    private static func migrate(_ identity: inout NodeIdentity, log: LogFile.Contents) {
-        if case .missing = log {
-            identity.hasLog = false
-            return
-        }
-        identity.hasLog = true
-        let hasEntries = log.journal.map { $0.stored.snapshot.index > 0 || !$0.stored.segment.entries.isEmpty } ?? false
-        guard hasEntries || !identity.peers.isEmpty else { return }
-        identity.memory.members = identity.rememberedEndpoints.map {
-            RememberedMember(id: nil, name: nil, endpoint: $0)
-        }
     }
 
     private static func requireWritable(_ path: String) throws(CommandError) {

@@ -5,9 +5,6 @@ import FoundationEssentials
 import PeerProtocol
 
 /// The contents of `node.json`: who a node is, and what it remembers about its cluster.
-///
-/// Programs of cluster version 1 require `id`, `generation`, `sawThree` and `peers`, and skip other keys. From version 2
-/// on the file has no key `sawThree`, so those programs exit before they touch the cluster log.
 package struct NodeIdentity: Equatable, Sendable {
     package var id: NodeID
     package var generation: UInt64 = 0
@@ -80,14 +77,14 @@ extension NodeIdentity: Codable {
     package init(from decoder: any Decoder) throws {
         let values = try decoder.container(keyedBy: CodingKeys.self)
         // A newer format may have changed any other key.
-        let format = try values.decodeIfPresent(Int.self, forKey: .format) ?? Int(ClusterVersion.first.number)
-        guard format <= ClusterVersion.newest.number else { throw NewerFormat(found: format) }
-        guard format >= ClusterVersion.first.number else { throw MalformedBytes() }
-        version = ClusterVersion(UInt16(format))
+        if let format = try values.decodeIfPresent(Int.self, forKey: .format) {
+            guard format <= ClusterVersion.newest.number else { throw NewerFormat(found: format) }
+            guard format > 0 else { throw MalformedBytes() }
+            version = ClusterVersion(UInt16(format))
+        }
         id = try values.decode(NodeID.self, forKey: .id)
         generation = try values.decode(UInt64.self, forKey: .generation)
-        sawThree =
-            try values.decodeIfPresent(Bool.self, forKey: version == .first ? .sawThree : .hadThreeMembers) ?? false
+        sawThree = try values.decodeIfPresent(Bool.self, forKey: hasFirstForm ? .sawThree : .hadThreeMembers) ?? false
         peers = try values.decode([String].self, forKey: .peers)
         memory.members = try values.decodeIfPresent([Member].self, forKey: .members)?.map { member in
             guard let endpoint = Endpoint(member.endpoint) else { throw MalformedBytes() }
@@ -108,10 +105,10 @@ extension NodeIdentity: Codable {
 
     package func encode(to encoder: any Encoder) throws {
         var values = encoder.container(keyedBy: CodingKeys.self)
-        if version > .first { try values.encode(version.number, forKey: .format) }
+        if !hasFirstForm { try values.encode(version.number, forKey: .format) }
         try values.encode(id, forKey: .id)
         try values.encode(generation, forKey: .generation)
-        try values.encode(sawThree, forKey: version == .first ? .sawThree : .hadThreeMembers)
+        try values.encode(sawThree, forKey: hasFirstForm ? .sawThree : .hadThreeMembers)
         try values.encode(peers, forKey: .peers)
         let members = memory.members?.map { Member(id: $0.id, name: $0.name, endpoint: $0.endpoint.description) }
         try values.encodeIfPresent(members, forKey: .members)

@@ -24,7 +24,7 @@ package struct RestartManifest: Sendable {
         var arena: Int32
         var format: UInt64
         var shardCount: Int
-        /// Nil from release 0.3.
+        /// Nil if this program cannot read it.
         var layout: StoreLayout?
         var origin: StoreCheckpoint.Origin
         /// A memfd with the encoded `StoreCheckpoint`. It is written before the clients' pause and read after it.

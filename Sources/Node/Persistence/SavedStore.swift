@@ -10,8 +10,6 @@ import Reactor
 ///
 /// The header has the node, the generation in its data directory, the time, the store's format and the checkpoint. A process
 /// that ends without having used the items appends its own generation and a checksum, which then count instead.
-///
-/// Version 1, of release 0.3, has the used part of each shard's region instead, and a checksum after each.
 struct SavedStore {
     /// Why a file is not loaded.
     struct Refusal: Error, CustomStringConvertible {
@@ -19,7 +17,6 @@ struct SavedStore {
     }
 
     private static let magic = Array("henge-store 2\n".utf8)
-    private static let firstMagic = Array("henge-store 1\n".utf8)
     private static let headerBytesMax = 1 << 32
     /// Hashed and copied while it is in the processor's cache. It is the size of a huge page.
     private static let blockBytes = 2 << 20
@@ -141,7 +138,7 @@ struct SavedStore {
         var savedAtUnixMilliseconds: UInt64
         var format: UInt64
         var shardCount: Int
-        /// An encoded `StoreCheckpoint` or `FirstCheckpoint`.
+        /// An encoded `StoreCheckpoint`, if `format` is that of this program.
         var checkpoint: [UInt8]
         fileprivate var checksum: UInt64
     }
@@ -192,29 +189,18 @@ struct SavedStore {
 
         /// - Parameters:
         ///   - file: as `readHeader` has left it.
-        ///   - first: nil for today's format.
-        init(of file: Int32, after header: Header, first: FirstStoreFormat?) throws(Refusal) {
-            func arena(_ groups: [[Range<Int>]]) -> ArenaFile {
-                var (offset, pieces) = (lseek(file, 0, SEEK_CUR), [ArenaFile.Piece]())
-                for group in groups {
-                    for range in group { pieces.append((range, exchange(&offset, with: offset + range.count))) }
-                    offset += MemoryLayout<UInt64>.size
+        ///   - memoryBytes: `store.memory`, which a file of version 1 does not record.
+        init(of file: Int32, after header: Header, memoryBytes: Int) throws(Refusal) {
+            if header.format == StoreCheckpoint.format {
+                let decoded = try? ByteReader.read(header.checkpoint) { reader throws(MalformedBytes) in
+                    try StoreCheckpoint(&reader)
                 }
-                return ArenaFile(file: file, pieces: pieces)
+                guard let decoded else { throw damaged }
+                (checkpoint, groups) = (decoded, [decoded.image.usedRanges])
+            } else {
+                (checkpoint, groups) = try convertFirstVersion(of: file, after: header, memoryBytes: memoryBytes)
             }
-            let parsed = try? ByteReader.read(header.checkpoint) {
-                reader throws(MalformedBytes) -> (StoreCheckpoint, [[Range<Int>]]) in
-                guard let first else {
-                    let checkpoint = try StoreCheckpoint(&reader)
-                    return (checkpoint, [checkpoint.image.usedRanges])
-                }
-                let old = try FirstCheckpoint(&reader, store: first)
-                let groups = old.regions.map { [$0] }
-                return (try old.converted(reading: arena(groups)), groups)
-            }
-            guard let parsed else { throw damaged }
-            (checkpoint, groups) = parsed
-            (self.arena, self.file, checksum) = (arena(parsed.1), file, header.checksum)
+            (arena, self.file, checksum) = (SavedStore.arena(of: groups, in: file), file, header.checksum)
         }
 
         /// The size of the arena that it needs.
@@ -250,6 +236,16 @@ struct SavedStore {
                 guard try readNumber(from: file) == checksum else { throw damaged }
             }
         }
+    }
+
+    /// The arena whose ranges begin at the file's present offset. A checksum follows each group.
+    static func arena(of groups: [[Range<Int>]], in file: Int32) -> ArenaFile {
+        var (offset, pieces) = (lseek(file, 0, SEEK_CUR), [ArenaFile.Piece]())
+        for group in groups {
+            for range in group { pieces.append((range, exchange(&offset, with: offset + range.count))) }
+            offset += MemoryLayout<UInt64>.size
+        }
+        return ArenaFile(file: file, pieces: pieces)
     }
 
     /// Cuts a range of the arena at the multiples of `blockBytes`.

@@ -46,12 +46,6 @@ package struct StoreOpener: Sendable {
         1 << (Int.bitWidth - 1 - settings.shardCount.leadingZeroBitCount)
     }
 
-    /// Whether this program can read a store. One of release 0.3 does not record its size, so that must be unchanged.
-    package static func canRead(format: UInt64, shardCount: Int, _ settings: NodeSettings) -> Bool {
-        format == StoreCheckpoint.format
-            || FirstCheckpoint.store(format: format, shardCount: shardCount, memoryBytes: settings.memoryBytes) != nil
-    }
-
     private var newLayout: StoreLayout {
         StoreLayout(memoryBytes: settings.memoryBytes, shardCount: Self.newShardCount(settings))
     }
@@ -101,8 +95,9 @@ package struct StoreOpener: Sendable {
     private func inherit(_ store: RestartManifest.Store, from manifest: RestartManifest) throws(Refusal) -> Opened {
         let age = SystemClock.monotonic().milliseconds(since: manifest.madeAt)
         let validUntil = try check(manifest.nodeGeneration, ageMilliseconds: age)
-        let first = try firstFormat(store.format, shardCount: store.shardCount)
-        guard let layout = first?.layout ?? store.layout else { throw Self.unreadable }
+        guard store.format == StoreCheckpoint.format, let layout = store.layout else {
+            throw Refusal(description: "this program does not read their format")
+        }
         let staysInPlace = layout.suits(configuration)
         let memory = try arena(inherited: staysInPlace ? store.arena : nil)
         let kept = Inheritance.Store(origin: store.origin, validUntil: validUntil) {
@@ -111,8 +106,7 @@ package struct StoreOpener: Sendable {
             do throws(MalformedBytes) {
                 guard let bytes = MemoryFile.read(store.checkpoint) else { throw MalformedBytes() }
                 let checkpoint = try ByteReader.read(bytes) { reader throws(MalformedBytes) in
-                    guard let first else { return try StoreCheckpoint(&reader) }
-                    return try FirstCheckpoint(&reader, store: first).converted(reading: old)
+                    try StoreCheckpoint(&reader)
                 }
                 return staysInPlace ? checkpoint : try copy(checkpoint, from: old, to: memory) {}
             } catch {
@@ -129,8 +123,7 @@ package struct StoreOpener: Sendable {
             throw Refusal(description: "the clock is behind the time at which they were saved")
         }
         let validUntil = try check(header.nodeGeneration, ageMilliseconds: now - header.savedAtUnixMilliseconds)
-        let first = try firstFormat(header.format, shardCount: header.shardCount)
-        let content = try SavedStore.Content(of: file, after: header, first: first)
+        let content = try SavedStore.Content(of: file, after: header, memoryBytes: settings.memoryBytes)
         var checkpoint = content.checkpoint
         let limit = configuration.memoryBytes - configuration.withheldBytes
         let fits =
@@ -172,16 +165,6 @@ package struct StoreOpener: Sendable {
             ]
         )
         return new
-    }
-
-    private static let unreadable = Refusal(
-        description: "this program does not read their format, or store.memory has changed since release 0.3 kept them"
-    )
-
-    /// Nil for today's format.
-    private func firstFormat(_ format: UInt64, shardCount: Int) throws(Refusal) -> FirstStoreFormat? {
-        guard Self.canRead(format: format, shardCount: shardCount, settings) else { throw Self.unreadable }
-        return FirstCheckpoint.store(format: format, shardCount: shardCount, memoryBytes: settings.memoryBytes)
     }
 
     /// Every start raises the generation in the data directory, so a checkpoint passes at most once.

@@ -66,8 +66,7 @@ package final class HotRestart: Sendable {
         var reply = try await preflight.run(
             memory: memory,
             connections: mayLoseItems ? 0 : Int(process.shared.facts().process.connections),
-            isIsolated: process.shared.isIsolated,
-            needsEqualSettings: await process.restartFacts()?.needsEqualSettings ?? false
+            isIsolated: process.shared.isIsolated
         )
         if memory?.arena == nil { reply.keepsStore = false }
         if let obstacle = await process.restartObstacle(keepsStore: reply.keepsStore, mayLoseItems: mayLoseItems) {

@@ -25,17 +25,12 @@ package struct Preflight: Sendable {
         var sockets: [String]
         /// The settings that a hot restart cannot change.
         var fixed: [String: String]
-        /// `MembershipConfiguration.settings`, if the members would refuse a node with others.
-        var requiredSettings: String?
         /// `DiskFile.identity` of the file that the node has locked.
         var diskFile: String?
-        /// `store.memory`. Nil from release 0.4, and from a gateway.
+        /// `store.memory`. Nil from a gateway.
         var memoryBytes: Int?
         /// `LiveSettings.isIsolated`. Nil up to release 0.6.
         var isIsolated: Bool?
-
-        /// Whether the request is from a node of release 0.4 or older. A gateway has no store format.
-        var isFromOutdatedNode: Bool { storeFormat != 0 && memoryBytes == nil }
     }
 
     struct Reply: Codable {
@@ -58,7 +53,6 @@ package struct Preflight: Sendable {
     private let program: Program
     private let listeners: Listeners
     private let fixed: [String: String]
-    private let clusterSettings: String
     private let adminAddresses: [String]
     private let memoryBytes: Int
 
@@ -66,7 +60,6 @@ package struct Preflight: Sendable {
     package init(image: ProcessImage, plan: StartPlan, listeners: Listeners) {
         (program, self.listeners) = (image.program, listeners)
         fixed = Self.fixedSettings(of: plan)
-        clusterSettings = plan.configuration.membership.settings
         adminAddresses = plan.adminAddresses
         memoryBytes = plan.settings.memoryBytes
     }
@@ -89,19 +82,16 @@ package struct Preflight: Sendable {
     /// - Parameters:
     ///   - memory: nil for a gateway.
     ///   - connections: how many client connections must survive.
-    ///   - needsEqualSettings: whether the members refuse a node whose cluster-wide settings differ from theirs.
     func run(
         memory: StoreMemory?,
         connections: Int,
-        isIsolated: Bool,
-        needsEqualSettings: Bool = false
+        isIsolated: Bool
     ) async throws(CommandError) -> Reply {
         let request = Request(
             storeFormat: memory == nil ? 0 : StoreCheckpoint.format,
             shardCount: memory?.layout.shardCount ?? 0,
             sockets: Array(listeners.inUse.keys),
             fixed: fixed,
-            requiredSettings: needsEqualSettings ? clusterSettings : nil,
             diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) },
             memoryBytes: memory == nil ? nil : memoryBytes,
             isIsolated: isIsolated
@@ -197,20 +187,8 @@ package struct Preflight: Sendable {
         for (name, value) in fixedSettings(of: plan).sorted(by: { $0.key < $1.key }) {
             try requireUnchanged(name, value)
         }
-        if let required = request.requiredSettings, required != plan.configuration.membership.settings {
-            throw CommandError(
-                .usage,
-                """
-                at cluster version 1, the members refuse a change from \(required) to \
-                \(plan.configuration.membership.settings); undo it, or run 'henge upgrade finalize' first
-                """
-            )
-        }
-        if directory?.identity.memory.members?.isEmpty == false, request.isFromOutdatedNode {
-            throw CommandError(
-                .usage,
-                "it cannot share a cluster with a release before 0.5; upgrade all members to 0.5 first"
-            )
+        if let identity = directory?.identity, identity.memory.members != nil, identity.version < .oldest {
+            throw CommandError(.usage, OldCluster.refusal(at: identity.version))
         }
         try request.requireClientsStay(under: plan)
         if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
@@ -218,8 +196,7 @@ package struct Preflight: Sendable {
         let warnings = request.losses(under: plan)
         return Reply(
             // A node that would take a new id discards its items.
-            keepsStore: directory?.lastGeneration != nil
-                && StoreOpener.canRead(format: request.storeFormat, shardCount: request.shardCount, plan.settings),
+            keepsStore: directory?.lastGeneration != nil && request.storeFormat == StoreCheckpoint.format,
             flags: (try? JSONEncoder().encode(resolved.flags)).map { String(decoding: $0, as: UTF8.self) },
             adminAddresses: plan.adminAddresses,
             warnings: warnings.isEmpty ? nil : warnings

@@ -60,7 +60,6 @@ extension RuntimeConfiguration {
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
         if keyRing != nil { membership.datagramBytesMax -= GossipEncryptor.overheadBytes }
-        membership.settings = "replicas=\(settings.replicas) partition=\(settings.partition.rawValue)"
 
         let own = MemberRecord(
             id: identity.id,
@@ -72,7 +71,6 @@ extension RuntimeConfiguration {
             securedClient: secured.first.map { shown($0, advertised) },
             cluster: shown(cluster, advertised),
             admin: shown(admin, advertised),
-            configurationHash: KeyHash.hash(Array(membership.settings.utf8)),
             protocolVersion: Frame.version,
             memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes - settings.withheldBytes),
             sawThree: identity.sawThree

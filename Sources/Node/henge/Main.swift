@@ -2,8 +2,6 @@ import BridgeRuntime
 import ClusterCore
 import Glibc
 import HengeCommands
-import Membership
-import PeerProtocol
 import Provisioning
 import Release
 import Restarts
@@ -44,8 +42,6 @@ enum Main {
         context.commit = Release.commit
         context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
         context.predictStart = { try StartPlan.predict($0) }
-        context.protocolVersions = Int(ClusterVersion.first.peerProtocol)...Int(Frame.version)
-        context.oldestMemberVersion = Int(ClusterVersion.oldestMember.number)
         context.startBridge = { try await BridgeServer.run($0) }
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         let code = await Henge.furtherCommands.withValue(Provisioning.commands) {

@@ -1,6 +1,6 @@
 public import ClusterCore
 
-/// What a request is in the cache-aside pattern. From cluster version 3 on, it travels in the top bits of the verb.
+/// What a request is in the cache-aside pattern. It travels in the top bits of the verb.
 ///
 /// A *bound* is the number that a primary gives a miss. With it, the primary can tell later whether the key has been
 /// invalidated since. 0 stands for none.
@@ -18,7 +18,7 @@ public enum CacheAsideRole: UInt8, Sendable {
     case refillInDoubt = 5
     /// A `set` or `add` whose own miss the coordinator may have lost.
     case unmatched = 6
-    /// A `set` that follows a miss of another connection of its address, and so may be an update. From cluster version 4 on.
+    /// A `set` that follows a miss of another connection of its address, and so may be an update.
     case refillByAddress = 7
 
     @inlinable

@@ -52,18 +52,19 @@ package struct ReadRequest: Hashable, Sendable {
     /// Up to here the sender has applied the log, in the branch with that id.
     package var appliedIndex: UInt64
     package var branch: UInt64
-    /// How long the sender will use the permit; nil from release 0.5.
-    package var milliseconds: UInt16?
+    /// How long the sender will use the permit.
+    package var milliseconds: UInt16
 
-    package init(askedAt: Instant?, appliedIndex: UInt64, branch: UInt64) {
+    package init(askedAt: Instant?, appliedIndex: UInt64, branch: UInt64, milliseconds: UInt16) {
         self.askedAt = askedAt
         self.appliedIndex = appliedIndex
         self.branch = branch
+        self.milliseconds = milliseconds
     }
 
     func appendFields(to buffer: inout ByteBuffer) {
         for number in [askedAt?.nanoseconds ?? 0, appliedIndex, branch] { buffer.appendInteger(number) }
-        if let milliseconds { buffer.appendInteger(milliseconds) }
+        buffer.appendInteger(milliseconds)
     }
 
     init(_ fields: inout ByteReader) throws(MalformedBytes) {
@@ -71,7 +72,7 @@ package struct ReadRequest: Hashable, Sendable {
         askedAt = asked == 0 ? nil : Instant(nanoseconds: asked)
         appliedIndex = try fields.integer()
         branch = try fields.integer()
-        milliseconds = fields.remaining >= 2 ? try fields.integer(UInt16.self) : nil
+        milliseconds = try fields.integer()
     }
 }
 
@@ -192,11 +193,9 @@ package struct NodeReport: Hashable, Sendable {
     package var blocked = ""
     /// Its last drain; nil where it has had none.
     package var drain: DrainStamp?
-    /// The node's own settings, which may differ from the cluster's. Nil until it has reported; the five fields
-    /// below travel only with it.
+    /// The node's own settings, which may differ from the cluster's. Nil until it has reported all of them.
+    /// The properties below travel only with it.
     package var settings: ClusterSettings?
-    /// That of the sender's cluster version.
-    package var settingsLayout = ClusterSettings.Layout.fixed
     /// How long a recent sync of its cluster log took.
     package var syncMilliseconds: UInt16 = 0
     package var hold = UpgradeHold()
@@ -204,9 +203,8 @@ package struct NodeReport: Hashable, Sendable {
     package var itemBytesMax: UInt32 = 0
     /// Nil until the node has reported.
     package var diagnostics: NodeDiagnostics?
-    /// Nil without a disk tier. It travels only with `settings`, and in their fixed layout only its size does.
+    /// Nil without a disk tier.
     package var diskTier: DiskTierReport?
-    /// It travels only with `settings` in their tagged layout.
     package var relaying = RelayReport()
 
     /// Of its items in memory and on disk.
@@ -214,6 +212,8 @@ package struct NodeReport: Hashable, Sendable {
 
     /// `blocked` is truncated to this many bytes on the wire.
     package static let blockedBytesMax = 200
+    /// The values of the byte that precedes the settings.
+    private static let settingsCodes: (none: UInt8, fourBytes: UInt8, tagged: UInt8) = (0, 1, 2)
     /// The bits of the byte that says what follows the text.
     private static let partBits: (cacheAside: UInt8, diskTier: UInt8, settings: UInt8, relaying: UInt8) = (
         1, 2, 64, 128
@@ -229,29 +229,27 @@ package struct NodeReport: Hashable, Sendable {
         buffer.append((hasDiskFailed ? 1 : 0) | (readsReplicas ? 2 : 0))
         buffer.append(drain == nil ? 0 : 1)
         drain?.appendFields(to: &buffer)
-        buffer.append(settings == nil ? 0 : settingsLayout.rawValue)
+        buffer.append(settings == nil ? Self.settingsCodes.none : Self.settingsCodes.tagged)
         guard let settings else { return }
-        // The fields have no room for lists, so what later cluster versions have added follows the text.
-        settings.limited(to: .second).append(to: &buffer, as: settingsLayout)
+        // The fields have no room for lists, so the other settings follow the text.
+        settings.basics.append(to: &buffer)
         buffer.appendInteger(syncMilliseconds)
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
         buffer.appendInteger(itemBytesMax)
         diagnostics?.appendFields(to: &buffer)
-        // In this layout, nothing may follow the text.
-        if settingsLayout == .fixed { diskTier?.appendSize(to: &buffer) }
     }
 
     func appendText(to buffer: inout ByteBuffer) {
         buffer.appendShortText(blocked.cut(toBytes: Self.blockedBytesMax))
-        guard settingsLayout == .tagged, let settings else { return }
-        let isWhole = settings != settings.limited(to: .fourth)
+        guard let settings else { return }
+        let isWhole = settings.withoutCacheAside != settings.basics || settings.cacheAside.hasOwnNoWaitPrefixes
         var parts = isWhole ? Self.partBits.settings : settings.cacheAside.isOn ? Self.partBits.cacheAside : 0
         if diskTier != nil { parts |= Self.partBits.diskTier }
         if !relaying.isEmpty { parts |= Self.partBits.relaying }
         guard parts != 0 else { return }
         buffer.append(parts)
-        if isWhole { settings.append(to: &buffer, as: .tagged) }
+        if isWhole { settings.append(to: &buffer) }
         if parts & Self.partBits.cacheAside != 0 { settings.cacheAside.append(to: &buffer) }
         diskTier?.append(to: &buffer)
         if !relaying.isEmpty { relaying.append(to: &buffer) }
@@ -273,22 +271,25 @@ package struct NodeReport: Hashable, Sendable {
         hasDiskFailed = flags & 1 != 0
         readsReplicas = flags & 2 != 0
         if try fields.integer(UInt8.self) != 0 { drain = try DrainStamp(&fields) }
-        if case let code = try fields.integer(UInt8.self), code != 0 {
-            guard let layout = ClusterSettings.Layout(rawValue: code) else { throw MalformedBytes() }
-            (settings, settingsLayout) = (try ClusterSettings(&fields, as: layout), layout)
+        if case let code = try fields.integer(UInt8.self), code != Self.settingsCodes.none {
+            switch code {
+            case Self.settingsCodes.tagged: settings = try ClusterSettings(&fields)
+            // A node of 0.6 sends only this part of its settings until it has a log.
+            case Self.settingsCodes.fourBytes: _ = try ClusterSettings(fourBytes: &fields)
+            default: throw MalformedBytes()
+            }
             syncMilliseconds = try fields.integer()
             hold.serial = try fields.integer()
             hold.version = try fields.integer()
             itemBytesMax = try fields.integer()
             if fields.remaining >= NodeDiagnostics.encodedBytes { diagnostics = try NodeDiagnostics(&fields) }
-            if layout == .fixed, fields.remaining >= 8 { diskTier = try DiskTierReport(size: &fields) }
         }
         blocked = try text.shortText()
-        guard settingsLayout == .tagged, text.remaining > 0 else { return }
+        guard settings != nil, text.remaining > 0 else { return }
         let parts = try text.integer(UInt8.self)
         let known = Self.partBits.cacheAside | Self.partBits.diskTier | Self.partBits.settings | Self.partBits.relaying
         guard parts != 0, parts & ~known == 0 else { throw MalformedBytes() }
-        if parts & Self.partBits.settings != 0 { settings = try ClusterSettings(&text, as: .tagged) }
+        if parts & Self.partBits.settings != 0 { settings = try ClusterSettings(&text) }
         if parts & Self.partBits.cacheAside != 0 { settings = settings?.with(try CacheAsideSettings(&text)) }
         if parts & Self.partBits.diskTier != 0 { diskTier = try DiskTierReport(&text) }
         if parts & Self.partBits.relaying != 0 { relaying = try RelayReport(&text) }
@@ -450,7 +451,7 @@ extension ControlMessage {
             let id = try fields.integer(UInt64.self)
             let status = try fields.integer(UInt16.self)
             self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
-        case .hello, .request, .response, .entry, .acknowledgement, .offer, .resyncRequest, .refusal, .end, .exchange,
+        case .hello, .request, .response, .entry, .acknowledgement, .offer, .refusal, .end, .exchange,
             .exchangeReply, .accesses, .pull, .comparison, .evictions, .repair, .gossip, .topologyRequest, .topology,
             .leaseRequest, .lease, .grantRequest, .grant:
             return nil

@@ -3,7 +3,7 @@ import ClusterCore
 /// The part of a `NodeReport` that describes the node's disk tier.
 package struct DiskTierReport: Hashable, Sendable {
     package enum State: UInt8, CaseIterable, Sendable {
-        /// It takes no items: before cluster version 3, and at a start or stop.
+        /// It takes no items, as at a start or stop.
         case waiting
         case working
         case stalled
@@ -43,11 +43,6 @@ package struct DiskTierReport: Hashable, Sendable {
 
     package init(sizeBytes: Int) { self.sizeBytes = sizeBytes }
 
-    /// Before cluster version 3 the tier is unused, so its size says all.
-    func appendSize(to buffer: inout ByteBuffer) { buffer.appendInteger(UInt64(clamping: sizeBytes)) }
-
-    init(size reader: inout ByteReader) throws(MalformedBytes) { sizeBytes = try Self.number(&reader) }
-
     func append(to buffer: inout ByteBuffer) {
         for number in [sizeBytes, usedBytes, liveBytes, items, itemBytesMin] {
             buffer.appendInteger(UInt64(clamping: number))
@@ -58,7 +53,7 @@ package struct DiskTierReport: Hashable, Sendable {
     }
 
     init(_ reader: inout ByteReader) throws(MalformedBytes) {
-        try self.init(size: &reader)
+        sizeBytes = try Self.number(&reader)
         usedBytes = try Self.number(&reader)
         liveBytes = try Self.number(&reader)
         items = try Self.number(&reader)

@@ -129,12 +129,12 @@ package struct EntryFrame {
         case flush = 3
         /// A flush that comes due later.
         case flushAt = 4
-        /// A part of the primary's content: items, and hashes of items that the replica has already.
+        /// Items that the primary sends again after the replica has evicted them. A zero byte precedes each.
         case snapshot = 5
-        /// The end of the content: what the replica holds beyond it is dropped.
+        /// The end of a resync.
         case snapshotEnd = 6
-        /// The last entry of the stream: its sender has released the slice to the replica, in an epoch. From cluster
-        /// version 3 on it ends with the slice's recent writes.
+        /// The last entry of the stream: its sender has released the slice to the replica, in an epoch. It ends
+        /// with the slice's recent writes.
         case handOff = 8
         /// The log has removed the replica. The payload is a log index.
         case dismiss = 9
@@ -144,9 +144,9 @@ package struct EntryFrame {
         case flushTenant = 12
         /// Requests an acknowledgement. At the end of a resync it may also carry the deadline of a delayed flush.
         case inquiry = 11
-        /// The reply to a `pull`: a `ResyncPart`. From cluster version 2 on.
+        /// The reply to a `pull`: a `ResyncPart`.
         case part = 13
-        /// A flush by prefix. The payload is a `FlushRule`. From cluster version 5 on, as is the next.
+        /// A flush by prefix. The payload is a `FlushRule`.
         case flushPrefix = 14
         /// Any number of `FlushRule`s that the replica may lack. It is no write.
         case flushRules = 15
@@ -162,7 +162,7 @@ package struct EntryFrame {
     /// The coordinator to which the replica replies once it has the write.
     package var requester: Requester?
     package var kind: Kind
-    /// The primary is adding a replica, which may lack this entry when the log adds it. From cluster version 2 on.
+    /// The primary is adding a replica, which may lack this entry when the log adds it.
     package var isTentative: Bool
     package var payload: UnsafeRawBufferPointer
 

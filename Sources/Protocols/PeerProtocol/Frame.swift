@@ -24,12 +24,10 @@ public enum Frame {
     @inlinable public static var bodyBytesMax: Int { 129 * 1024 * 1024 }
     /// The newest protocol version that this node supports, as sent in `hello`.
     package static let version: UInt16 = ClusterVersion.newest.peerProtocol
-    /// The oldest, which gateways of release 0.3 speak.
-    package static let oldestVersion: UInt16 = 15
-    /// The oldest between members, that of release 0.5.
-    package static let oldestMemberVersion: UInt16 = 17
+    /// The oldest that it accepts, from members and from gateways.
+    package static let oldestVersion: UInt16 = ClusterVersion.oldest.peerProtocol
 
-    /// The type of a frame.
+    /// The type of a frame. Numbers that are missing here must not be used again.
     public enum Kind: UInt8, Sendable, CaseIterable {
         case hello = 1
         case request = 2
@@ -37,7 +35,6 @@ public enum Frame {
         case entry = 4
         case acknowledgement = 5
         case offer = 6
-        case resyncRequest = 7
         case refusal = 8
         case report = 9
         case log = 10
@@ -56,22 +53,16 @@ public enum Frame {
         case readPermit = 32
         case question = 33
         case answer = 34
-        /// This and the following kinds exist from cluster version 2 on.
         case pull = 35
         case evictions = 36
         case topologyRequest = 37
         case topology = 38
-        /// From cluster version 4 on.
         case comparison = 39
-        /// At every cluster version, since all members speak protocol version 17.
         case healthProbe = 46
-        /// From cluster version 4 on.
         case health = 47
         case repair = 51
-        /// From cluster version 5 on.
         case outageQuery = 60
         case outageAnswer = 61
-        /// For local reads, from cluster version 5 on.
         case leaseRequest = 56
         case lease = 57
         case grantRequest = 58
@@ -150,8 +141,8 @@ package struct Hello: Hashable, Sendable {
         case gossip = 3
         /// A gateway's: requests and the topology, nothing else.
         case gateway = 4
-        /// Asks for a connection to the `addressee`. After its own hello, the relay passes all bytes on unchanged. This lane
-        /// and the next exist from cluster version 4 on, and gateways may use them.
+        /// Asks for a connection to the `addressee`. After its own hello, the relay passes all bytes on unchanged. Gateways
+        /// may use this lane and the next.
         case relay = 5
         /// After its hello, the `addressee` echoes a payload and closes.
         case probe = 6

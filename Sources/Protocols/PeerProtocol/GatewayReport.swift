@@ -14,13 +14,13 @@ package struct GatewayReport: Hashable, Sendable {
     }
 
     package static let bucketCount = 16
-    static let encodedBytes = 2 * (4 * bucketCount + 8 + 4) + 1
+    static let encodedBytes = 2 * (4 * bucketCount + 8 + 4) + 1 + 1 + 4
 
     package var reads = Requests()
     package var writes = Requests()
     /// Whether a request got no response in time.
     package var hasTimeouts = false
-    /// Whether a read has missed although its item may exist. Peer protocol 16 lacks this and the next fields.
+    /// Whether a read has missed although its item may exist.
     package var hasFalseMisses = false
     /// Whether a limit has cost a client its connection.
     package var hasRefusedClients = false
@@ -51,7 +51,6 @@ package struct GatewayReport: Hashable, Sendable {
         reads = try requests()
         writes = try requests()
         hasTimeouts = try fields.integer(UInt8.self) != 0
-        guard fields.remaining >= 5 else { return }
         let flags = try fields.integer(UInt8.self)
         (hasFalseMisses, hasRefusedClients) = (flags & 1 != 0, flags & 2 != 0)
         let age = try fields.integer(UInt32.self)

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A probe of a member's control thread, or its echo of the same size. From cluster version 4 on.
+/// A probe of a member's control thread, or its echo of the same size.
 package struct HealthProbe: Hashable, Sendable {
     /// Fills at least one packet, also with jumbo frames.
     package static let fullSizeBytes = 10_000

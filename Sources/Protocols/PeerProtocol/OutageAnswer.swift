@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A member's reply to a node that must find out whether the cluster has had an outage. From cluster version 5 on.
+/// A member's reply to a node that must find out whether the cluster has had an outage.
 package struct OutageAnswer: Hashable, Sendable {
     /// Echoed from the query.
     package var askedAt: Instant

@@ -2,7 +2,7 @@ public import ClusterCore
 
 // The meaning of a reply, and its mapping to the wire.
 //
-// `ReplyHead` has the same few fields for every status, and some statuses serve several purposes, because older releases
+// `ReplyHead` has the same few fields for every status, and some statuses serve several purposes, because release 0.6
 // must understand them. Only this file knows what the fields hold. All other code builds and matches a `PeerReply`.
 
 /// What a node replies to a request. The value, if there is one, travels beside it.
@@ -118,8 +118,7 @@ public struct MissBound: Hashable, Sendable {
 }
 
 extension PeerReply {
-    /// `later` travels as a `notPrimary` with these flags, after which every release repeats the request. Peer protocol 16
-    /// would pass `busy` on to its client.
+    /// `later` travels as a `notPrimary` with these flags, after which the coordinator repeats the request.
     @inlinable static var laterFlags: UInt32 { 1 }
 
     /// Decodes a reply that did not come in a frame, and so is neither a clock reading nor a part of a listing.

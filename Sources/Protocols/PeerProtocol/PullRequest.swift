@@ -16,7 +16,7 @@ package struct SliceSize: Hashable, Sendable {
 ///
 /// Parts are ranges of *cursors*: the bits of a key's hash below those that select the slice.
 package struct PullRequest: Hashable, Sendable {
-    /// What a replica that has all writes says about its items in the range. From cluster version 4 on.
+    /// What a replica that has all writes says about its items in the range.
     package enum Comparison: Hashable, Sendable {
         case digest(UInt64)
         case inventory

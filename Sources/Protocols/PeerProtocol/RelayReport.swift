@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// The part of a `NodeReport` about broken links. It is empty before cluster version 4.
+/// The part of a `NodeReport` about broken links.
 package struct RelayReport: Hashable, Sendable {
     /// For each member that the node cannot reach directly, the member that relays.
     package var relays: [NodeID: NodeID] = [:]

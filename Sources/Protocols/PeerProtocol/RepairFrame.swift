@@ -10,7 +10,7 @@ package struct RepairFrame {
     }
 
     package let step: Step
-    /// From cluster version 5 on, the branch of the log if a primary asks a replica that stops or is quarantined.
+    /// The branch of the log if a primary asks a replica that stops or is quarantined.
     package let stream: UInt64
     package let wanted: InventoryEntry
     /// Only in a frame that was read, and whose step is `found`.

@@ -4,7 +4,7 @@ package import SliceTable
 /// What the replicas have found out so far about a read whose primary is silent.
 ///
 /// It is the value of such a request, and of an `unverified` response. The coordinator passes it from replica to replica, so
-/// the replicas keep no state about the read. From cluster version 2 on.
+/// the replicas keep no state about the read.
 package struct ReplicaCheck: Hashable, Sendable {
     /// The version of the key at one replica.
     package struct Version: Hashable, Sendable {

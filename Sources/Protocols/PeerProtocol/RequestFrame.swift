@@ -27,10 +27,9 @@ public struct RequestFrame {
         case metaGet = 15
         /// Returns an item's metadata without counting as an access.
         case inspect = 16
-        /// The next part of a key listing; the value is a `ListingRequest`. From cluster version 2 on.
+        /// The next part of a key listing; the value is a `ListingRequest`.
         case list = 17
         /// The client that was to refill a key has closed. The key is its tenant's prefix, and there is no response.
-        /// From cluster version 3 on.
         case endRefill = 18
     }
 
@@ -132,7 +131,7 @@ public struct RequestFrame {
         set { delta = newValue }
     }
 
-    /// Whether it is a delete that has failed for its client, and is carried out later. From cluster version 4 on.
+    /// Whether it is a delete that has failed for its client, and is carried out later.
     @inlinable
     public var isKeptDelete: Bool { abandonedAgeMilliseconds != 0 && verb == .delete }
 
@@ -174,7 +173,6 @@ public struct RequestFrame {
             buffer.appendInteger(parameters.newUnique)
             buffer.appendInteger(parameters.initial)
         }
-        // Gateways of peer protocol 15 send only the first of these fields.
         let hasAges = sentAt != 0 || abandonedAgeMilliseconds != 0
         if abandonableAt != 0 || writer != 0 || hasAges { buffer.appendInteger(abandonableAt) }
         if writer != 0 || hasAges { buffer.appendInteger(writer) }
@@ -221,9 +219,6 @@ public struct RequestFrame {
             parameters.newUnique = try fields.integer()
             parameters.initial = try fields.integer()
         }
-        // Peer protocol 15 turns an abandoned write into a removal by clearing its options, which leaves its parameters
-        // here.
-        if verb == .discard, fields.remaining == Self.parametersBytes + 8 { _ = try fields.bytes(Self.parametersBytes) }
         if fields.remaining >= 8 { abandonableAt = try fields.integer() }
         if fields.remaining >= 4 { writer = try fields.integer() }
         if fields.remaining >= 12 {

@@ -25,7 +25,6 @@ package struct Requester: Hashable, Sendable {
     package enum Coordinator: Hashable, Sendable {
         /// Its slot in the cluster log's table, the `tag(of:)` its generation, and its worker, counted from 1.
         case member(slot: NodeSlot, tag: UInt32, worker: UInt8)
-        /// From cluster version 5 on.
         case gateway(GatewayCaller)
     }
 

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What a member knows about sick nodes, from cluster version 4 on. It is sent only while it is not empty.
+/// What a member knows about sick nodes. It is sent only while it is not empty.
 package struct SicknessReport: Hashable, Sendable {
     /// What a voter's probes show about a node.
     package struct Finding: Hashable, Sendable {

@@ -15,11 +15,8 @@ package struct InventoryEntry: Hashable, Sendable {
 /// The messages about a slice other than stream entries. They may use any connection.
 package enum SliceMessage: Hashable, Sendable {
     /// The current or next primary offers its writes from a watermark on. A replica with the same watermark
-    /// acknowledges it. Any other reports what it has: with `pull` if there is a `size`, otherwise with
-    /// `resyncRequest`.
-    case offer(slice: Int, epoch: UInt32, stream: UInt64, watermark: StreamWatermark, size: SliceSize? = nil)
-    /// The offer is taken, and the content is wanted first; `inventory` is what the resyncing replica has of the slice.
-    case resyncRequest(slice: Int, stream: UInt64, inventory: [InventoryEntry])
+    /// acknowledges it. Any other responds with a `pull`.
+    case offer(slice: Int, epoch: UInt32, stream: UInt64, watermark: StreamWatermark, size: SliceSize)
     /// The offer is taken, and the replica asks for the content part by part.
     case pull(slice: Int, stream: UInt64, PullRequest)
     /// A replica is going to compare its items, or its primary says that the comparison is over.
@@ -31,7 +28,7 @@ package enum SliceMessage: Hashable, Sendable {
 
     package var slice: Int {
         switch self {
-        case .offer(let slice, _, _, _, _), .resyncRequest(let slice, _, _), .pull(let slice, _, _): slice
+        case .offer(let slice, _, _, _, _), .pull(let slice, _, _): slice
         case .comparison(let slice, _, _), .refusal(let slice, _), .end(let slice, _): slice
         }
     }
@@ -39,7 +36,6 @@ package enum SliceMessage: Hashable, Sendable {
     private var kind: Frame.Kind {
         switch self {
         case .offer: .offer
-        case .resyncRequest: .resyncRequest
         case .pull: .pull
         case .comparison: .comparison
         case .refusal: .refusal
@@ -56,21 +52,18 @@ package enum SliceMessage: Hashable, Sendable {
             buffer.appendInteger(epoch)
             buffer.appendInteger(stream)
             buffer.append(watermark)
-            if let size {
-                buffer.appendInteger(size.items)
-                buffer.appendInteger(size.bytes)
-            }
+            buffer.appendInteger(size.items)
+            buffer.appendInteger(size.bytes)
         case .pull(_, let stream, let request):
             buffer.appendInteger(stream)
             request.appendFields(to: &buffer)
         case .comparison(_, let stream, let isOver):
             buffer.appendInteger(stream)
             buffer.append(isOver ? 1 : 0)
-        case .resyncRequest(_, let stream, _), .refusal(_, let stream), .end(_, let stream):
+        case .refusal(_, let stream), .end(_, let stream):
             buffer.appendInteger(stream)
         }
         Frame.endFields(start, in: &buffer)
-        if case .resyncRequest(_, _, let inventory) = self { buffer.append(inventory: inventory[...]) }
         if case .pull(_, _, let request) = self { buffer.append(inventory: request.inventory[...]) }
         Frame.end(start, in: &buffer)
     }
@@ -78,7 +71,7 @@ package enum SliceMessage: Hashable, Sendable {
     /// Reads the body of a frame about a slice; nil for a frame of another family.
     package init?(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
         switch kind {
-        case .offer, .resyncRequest, .pull, .comparison, .refusal, .end: break
+        case .offer, .pull, .comparison, .refusal, .end: break
         default: return nil
         }
         var reader = ByteReader(body)
@@ -88,8 +81,7 @@ package enum SliceMessage: Hashable, Sendable {
             let epoch = try fields.epoch()
             let stream = try fields.integer(UInt64.self)
             let watermark = try fields.watermark()
-            var size: SliceSize?
-            if fields.remaining >= 12 { size = SliceSize(items: try fields.integer(), bytes: try fields.integer()) }
+            let size = SliceSize(items: try fields.integer(), bytes: try fields.integer())
             self = .offer(slice: slice, epoch: epoch, stream: stream, watermark: watermark, size: size)
         } else if kind == .comparison {
             self = try .comparison(slice: slice, stream: fields.integer(), isOver: fields.integer(UInt8.self) != 0)
@@ -106,11 +98,7 @@ package enum SliceMessage: Hashable, Sendable {
                 let hash = try reader.integer(UInt64.self)
                 inventory.append(InventoryEntry(hash: hash, version: try reader.integer()))
             }
-            if kind == .pull {
-                self = .pull(slice: slice, stream: stream, try PullRequest(fields: &fields, inventory: inventory))
-            } else {
-                self = .resyncRequest(slice: slice, stream: stream, inventory: inventory)
-            }
+            self = .pull(slice: slice, stream: stream, try PullRequest(fields: &fields, inventory: inventory))
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }

@@ -4,7 +4,7 @@ package import ClusterCore
 package struct TopologyRequest: Hashable, Sendable {
     /// The version of the last update on this connection; 0 if there was none.
     package var knownVersion: UInt64
-    /// Nil if the gateway has had no requests since the last one. Peer protocol 15 neither sends nor reads it.
+    /// Nil if the gateway has had no requests since the last one.
     package var report: GatewayReport?
 
     package init(knownVersion: UInt64) { self.knownVersion = knownVersion }
@@ -65,25 +65,29 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var version: UInt64 = 0
     /// The sender's cluster time, in milliseconds since 1970.
     package var clusterMilliseconds: UInt64 = 0
-    package var clusterVersion = ClusterVersion.first
+    /// If it is below `ClusterVersion.oldest`, the rest of the update is not decoded.
+    package var clusterVersion = ClusterVersion.oldest
     /// How many owners each slice should have.
     package var ownerCount = 1
     /// All of them; none if the version is the known one.
     package var nodes: [Node] = []
-    /// The cluster's settings, which are off before cluster version 3. They travel with `nodes`.
+    /// The cluster's settings. They travel with `nodes`.
     package var cacheAside = CacheAsideSettings()
-    /// The keys that cache-aside leaves out. They travel with `cacheAside`; leave it empty for a program of cluster version 4.
+    /// The keys that cache-aside leaves out. They travel with `cacheAside`.
     package var sessions = SessionPrefixes.empty
-    /// See `Topology.failoverMillisecondsMax`. It travels with `nodes`; peer protocol 16 neither sends nor reads it.
+    /// See `Topology.failoverMillisecondsMax`. It travels with `nodes`.
     package var failoverMillisecondsMax: UInt32?
-    /// See `Topology.capacityBytes`. It travels after `failoverMillisecondsMax`, and release 0.5 ignores it.
+    /// See `Topology.capacityBytes`. It travels after `failoverMillisecondsMax`.
     package var capacityBytes: UInt64 = 0
     /// The slices that have changed, in order.
     package var routes: [Route] = []
-    /// The desired owners of those slices, `ownerCount` for each. From cluster version 3 on, none if they have not changed.
+    /// The desired owners of those slices, `ownerCount` for each; none if they have not changed.
     package var owners: [PeerNumber] = []
 
     package init() {}
+
+    /// Whether the sender serves at a cluster version that this program cannot follow.
+    package var isTooOld: Bool { version != 0 && clusterVersion < .oldest }
 
     package func append(to buffer: inout ByteBuffer) {
         let start = Frame.begin(.topology, in: &buffer)
@@ -93,10 +97,8 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
         let width = owners.isEmpty && !routes.isEmpty ? 0 : ownerCount
-        if clusterVersion >= .third {
-            buffer.append(!cacheAside.isOn ? 0 : sessions.isEmpty ? 1 : 2)
-            buffer.append(width > 0 ? 1 : 0)
-        }
+        buffer.append(!cacheAside.isOn ? 0 : sessions.isEmpty ? 1 : 2)
+        buffer.append(width > 0 ? 1 : 0)
         if let failoverMillisecondsMax {
             buffer.appendInteger(failoverMillisecondsMax)
             if capacityBytes > 0 { buffer.appendInteger(capacityBytes) }
@@ -108,7 +110,7 @@ package struct TopologyUpdate: Hashable, Sendable {
             for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
             buffer.append(node.readsReplicas ? 1 : 0)
         }
-        if clusterVersion >= .third, cacheAside.isOn {
+        if cacheAside.isOn {
             cacheAside.append(to: &buffer)
             if !sessions.isEmpty { sessions.append(to: &buffer) }
         }
@@ -129,6 +131,8 @@ package struct TopologyUpdate: Hashable, Sendable {
         version = try fields.integer()
         clusterMilliseconds = try fields.version()
         clusterVersion = ClusterVersion(try fields.integer())
+        // A node of 0.6 sends an older layout while it has no lease, and until its cluster is finalized.
+        guard clusterVersion >= .oldest else { return }
         ownerCount = Int(try fields.integer(UInt8.self))
         guard (1...Self.ownerCountMax).contains(ownerCount) else { throw MalformedBytes() }
         for _ in 0..<(try fields.integer(UInt16.self)) {
@@ -148,12 +152,11 @@ package struct TopologyUpdate: Hashable, Sendable {
                 )
             )
         }
-        if clusterVersion >= .third, case let lists = try fields.integer(UInt8.self), lists != 0 {
+        if case let lists = try fields.integer(UInt8.self), lists != 0 {
             cacheAside = try CacheAsideSettings(&reader)
             if lists > 1 { sessions = try SessionPrefixes(&reader) }
         }
-        var width = ownerCount
-        if clusterVersion >= .third, try fields.integer(UInt8.self) == 0 { width = 0 }
+        let width = try fields.integer(UInt8.self) == 0 ? 0 : ownerCount
         if fields.remaining >= 4 { failoverMillisecondsMax = try fields.integer() }
         if fields.remaining >= 8 { capacityBytes = try fields.integer() }
         while reader.remaining > 0 {

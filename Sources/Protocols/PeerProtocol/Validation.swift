@@ -3,7 +3,7 @@ public import ClusterCore
 /// What a plain read says about its gateway's near cache.
 ///
 /// A *validator* is a number by which nodes recognize one value of a key, like an entity tag in HTTP. It travels as `unique`
-/// and the rest as `flags`. Plain reads use neither, so nodes of release 0.3 ignore both.
+/// and the rest as `flags`. Plain reads have no other use for either.
 public struct Validation: Hashable, Sendable {
     /// In place of a validator, if the gateway has no entry. Every validator is greater.
     @inlinable public static var noEntry: UInt64 { 1 }

@@ -105,7 +105,6 @@ public struct Shard: ~Copyable {
         set { cleaner.prefersCompaction = newValue }
     }
 
-    /// Release 0.4 cannot read a store with compressed items, so it must stay off below cluster version 4.
     public var compression: CompressionMode {
         get { items.compressor.mode }
         set { items.compressor.mode = newValue }

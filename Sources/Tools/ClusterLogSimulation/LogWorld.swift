@@ -85,7 +85,12 @@ package final class LogWorld {
         configuration.branchMilliseconds = branches ? 3000 : nil
         configuration.raft.retainedEntriesMax = Int.random(in: 0...20, using: &random)
         let founders = (0..<max(1, count - 1)).map { NodeID(high: 0, low: UInt64($0 + 1)) }
-        let founding = ClusterLog.founding(founders, configuration)
+        let settings = ClusterSettings(
+            replicas: UInt8(self.ownerCount - 1),
+            partitionCode: 0,
+            fenceDelayMilliseconds: ClusterSettings.defaultFenceDelayMilliseconds
+        )
+        let founding = ClusterLog.founding(founders, configuration, start: (.newest, settings, 0))
         for index in 0..<count {
             let isVoter = founding.snapshot.voters.contains(NodeID(high: 0, low: UInt64(index + 1)))
             nodes.append(LogNode(index: index, disk: isVoter ? founding : StoredLog(), configuration))

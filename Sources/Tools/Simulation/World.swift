@@ -29,13 +29,17 @@ package struct WorldOptions: Sendable {
     package var seedCount = 3
     /// Whether the ids of the first machines rise with their numbers.
     package var hasOrderedIDs = false
-    /// The cluster version of the program that bootstrapped the cluster. The machines start with the oldest program that
-    /// can be a member of it.
+    /// The newest cluster version of the program with which the machines start.
     package var program = ClusterVersion.newest
     /// Nil: the default, which no run outlasts.
     package var finalizeDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
+    /// The length of read permits; nil for the default.
+    var permitMilliseconds: UInt64?
+    /// Replicas neither compare their items nor fetch what a disk has lost, and the checks do not expect them to. It is
+    /// for the controls of rules whose absence a repair would hide.
+    var isUnrepaired = false
     /// The number of zones that the machines are spread over; 0: they have none.
     package var zones = 0
     /// If there are any, every other client uses one.

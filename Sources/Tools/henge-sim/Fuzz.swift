@@ -166,7 +166,7 @@ private struct FrameFuzzer {
             case .snapshotEnd: _ = try SliceVersions(&reader)
             default: break
             }
-        case .offer, .resyncRequest, .pull, .comparison, .refusal, .end: _ = try SliceMessage(kind, body)
+        case .offer, .pull, .comparison, .refusal, .end: _ = try SliceMessage(kind, body)
         case .topologyRequest: _ = try TopologyRequest(body)
         case .topology: _ = try TopologyUpdate(body)
         case .exchange, .exchangeReply: break

@@ -14,22 +14,22 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     @Reported package var replicas: Int
     /// The partition policy in force: `auto`, `safe` or `available`.
     @Reported package var partition: String
-    /// For how long a node may be unreachable before it is fenced; nil from older nodes.
+    /// For how long a node may be unreachable before it is fenced.
     package var fenceDelayMilliseconds: Int?
     /// Nil while cache-aside is off.
     package var cacheAside: CacheAsideStatus?
     /// The member that leads the cluster log, by name; nil while the answering node knows none.
     package var leader: String?
-    /// The cluster's health; nil from nodes that do not report it, and from one that has ended.
+    /// The cluster's health; nil from a node that has ended.
     package var health: HealthReport?
     package var ring: RingSummary
     /// Sorted by name.
     package var members: [MemberStatus]
     /// Running ones, and those that ended within the last minute.
     @Reported package var tasks: [TaskReport]
-    /// Nil while the cluster has no id, and from older nodes.
+    /// Nil while the cluster has no id.
     package var clusterId: HexHash?
-    /// Nil from a node that has not joined a cluster yet, and from older nodes; so is `upgrade`.
+    /// Nil from a node that has not joined a cluster yet; so is `upgrade`.
     package var clusterVersion: Int?
     package var upgrade: UpgradeReport?
     /// The gateways that are connected to the answering node; nil if there are none.
@@ -337,7 +337,7 @@ package struct TaskReport: Codable, Hashable, Sendable {
     @Reported package var bytes: Int
     /// What blocks the task, or why it failed; otherwise nil.
     package var blocked: String?
-    /// The operator, address and node that started the task. Older nodes omit this field and the following ones.
+    /// The operator, address and node that started the task.
     package var by: String?
     /// By the clock of the task's node.
     package var startedUnixMilliseconds: UInt64?

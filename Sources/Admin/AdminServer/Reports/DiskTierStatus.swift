@@ -5,7 +5,7 @@ package struct DiskTierStatus: Codable, Hashable, Sendable {
 
         package init(rawValue: String) { self.rawValue = rawValue }
 
-        /// The tier accepts no items: before cluster version 3, and during a start or stop.
+        /// The tier accepts no items, as during a start or stop.
         package static let waiting = State(rawValue: "waiting")
         package static let working = State(rawValue: "working")
         /// A write has taken over a second.

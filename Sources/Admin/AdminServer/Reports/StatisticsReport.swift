@@ -43,10 +43,10 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         package var hits: UInt64 = 0
         package var misses: UInt64 = 0
         package var writes: UInt64 = 0
-        /// The bytes of values that the gateways' near caches had; nil from older nodes.
-        package var savedBytes: UInt64?
-        /// Of `hits` and `misses`, those that gateways answered by themselves; nil from older nodes.
-        package var localReads: UInt64?
+        /// The bytes of values that the gateways' near caches had.
+        @Reported package var savedBytes: UInt64 = 0
+        /// Of `hits` and `misses`, those that gateways answered by themselves.
+        @Reported package var localReads: UInt64 = 0
         /// As reported by the gateways that follow this node, whichever node executed them: failures, and all requests in
         /// the buckets of `bounds`.
         package var errors: UInt64 = 0
@@ -75,13 +75,12 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
     /// In microseconds.
     @Reported package var bounds: [UInt64] = []
     @Reported package var latencies: [Latency] = []
-    /// Nil from older nodes.
     package var gateways: Gateways?
     /// By prefix; nil while cache-aside is off.
     package var cacheAside: [CacheAsideReport]?
     /// By prefix; nil while none is observed.
     package var observations: [ObservationReport]?
-    /// The exceptions of cache-aside that a miss or write has matched here; nil from older nodes.
+    /// The exceptions of cache-aside that a miss or write has matched here.
     package var matchedExceptions: [String]?
     /// By name.
     @Reported package var peers: [Peer] = []
@@ -164,10 +163,8 @@ package struct Rates: Codable, Hashable, Sendable {
             let (found, missed) = (rate(before.hits, after.hits), rate(before.misses, after.misses))
             (hits, misses, reads) = (hits + found, misses + missed, reads + found + missed)
             writes += rate(before.writes, after.writes)
-            if let saved = after.savedBytes, saved > 0 { nearSavedBytes = rate(before.savedBytes ?? 0, saved) }
-            if let local = after.localReads, local > 0 {
-                localReads = (localReads ?? 0) + rate(before.localReads ?? 0, local)
-            }
+            if after.savedBytes > 0 { nearSavedBytes = rate(before.savedBytes, after.savedBytes) }
+            if after.localReads > 0 { localReads = (localReads ?? 0) + rate(before.localReads, after.localReads) }
             errors += rate(before.errors, after.errors)
             for (bucket, count) in zip(buckets.indices, zip(before.counts, after.counts).map(rate)) {
                 buckets[bucket] += count
@@ -242,7 +239,7 @@ package struct HistoryReport: Codable, Hashable, Sendable {
         /// or does not respond. `rates` are then too low, and must not be shown as complete.
         package var members: Int
         package var told = 1
-        /// Bytes of memory in use at the end of the sample; nil if a node of an older release has contributed.
+        /// Bytes of memory in use at the end of the sample.
         package var bytes: UInt64?
 
         package init(unixSeconds: UInt64, rates: Rates, members: Int) {

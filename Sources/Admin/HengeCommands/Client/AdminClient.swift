@@ -164,7 +164,7 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/settings/compare", Change())
     }
 
-    /// - Parameter member: nil for this client's node. A node of an older release ignores it, and reloads itself.
+    /// - Parameter member: nil for this client's node.
     func reload(member: String? = nil) async throws(CommandError) -> ReloadReport {
         try await ask("POST", "/v1/reload", Change(node: member))
     }
@@ -262,15 +262,13 @@ struct AdminClient: Sendable {
     }
 
     private func unknownRoute(_ request: HTTPClient.Request) -> CommandError {
-        var error = CommandError(
+        CommandError(
             .failed,
             """
             node \(place) does not support \(request.target.prefix { $0 != "?" }): it runs an older release of henge, \
             or this is its metrics port; pass the admin address of an upgraded node with --node
             """
         )
-        error.isUnknownRoute = true
-        return error
     }
 
     private func failure(_ reply: HTTPClient.Reply, to request: HTTPClient.Request) -> CommandError {

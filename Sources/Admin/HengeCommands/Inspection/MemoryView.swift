@@ -61,7 +61,7 @@ struct MemoryText {
             facts.append("on disk \(CompactText.rate(disk.items)) items in \(CompactText.bytes(disk.bytes))")
         }
         let names = report.missingMembers.joined(separator: ", ")
-        let warning = "no report from \(names) (not responding, or an older release); the figures are extrapolated"
+        let warning = "no report from \(names) (not responding); the figures are extrapolated"
         return Line.facts(facts, columns: columns)
             + (names.isEmpty ? [] : Line.sentence(warning, label: "warning: ", columns: columns))
     }

@@ -125,7 +125,7 @@ struct StatusText {
     /// The health summary, its cause, the failure tolerance and the advice.
     static func healthLines(_ status: ClusterStatus, columns: Int) -> [Line] {
         guard let health = status.health else {
-            let text = "\(status.node) has stopped, or runs an older release that does not report health"
+            let text = "\(status.node) has stopped"
             return Line.sentence(text, label: "health unknown: ", .yellow, columns: columns)
         }
         let parts: [(String, String?, Line.Tint?)] = [

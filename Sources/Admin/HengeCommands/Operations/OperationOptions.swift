@@ -22,14 +22,7 @@ struct OperationOptions: ParsableArguments {
         preview: () async throws -> Preview
     ) async throws -> Bool {
         guard dryRun || asks(in: context) else { return true }
-        do {
-            if !dryRun { try await client.require(role) }
-        } catch {
-            guard error.isUnknownRoute else { throw error }
-            // The node predates roles and previews.
-            try Confirmation.ask(question, in: context)
-            return true
-        }
+        if !dryRun { try await client.require(role) }
         let preview = try await preview()
         try context.show(preview, as: output) { Line.list(preview.lines.map { ($0.label, $0.text) }, columns: $0) }
         if let refusal = preview.refusal { throw CommandError(.refused, refusal) }

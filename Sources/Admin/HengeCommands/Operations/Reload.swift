@@ -54,12 +54,6 @@ struct Reload: ContextCommand {
             do throws(CommandError) {
                 if isDown { throw CommandError(.refused, "it is down; it reads its files when it starts") }
                 let report = try await asked.reload(member: name)
-                guard report.node == name else {
-                    throw CommandError(
-                        .refused,
-                        "\(report.node) runs an older release: run 'henge reload' on each host"
-                    )
-                }
                 outcome.reloaded.append(report)
                 if output == .table { context.output(PlainText.safe("\(name): \(report.text)") + "\n") }
             } catch {

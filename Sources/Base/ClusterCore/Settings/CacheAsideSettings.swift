@@ -61,32 +61,7 @@ package struct CacheAsideSettings: Hashable, Sendable {
         return settings
     }
 
-    /// The oldest cluster version that can follow all of these settings.
-    package var requiredVersion: ClusterVersion {
-        guard isOn else { return .first }
-        guard noWaitPrefixes == Self.standardNoWaitPrefixes else { return .fifth }
-        return holdOffMilliseconds == 0 && exceptions.isEmpty && observed.isEmpty ? .third : .fourth
-    }
-
-    /// The settings that a cluster or a gateway of that version can follow. Where exceptions are unknown, a prefix that
-    /// overlaps one is left out, because protection would discard writes of the sessions and locks that the exception
-    /// is for.
-    package func limited(to version: ClusterVersion) -> CacheAsideSettings {
-        guard version < requiredVersion else { return self }
-        guard version >= .third else { return CacheAsideSettings() }
-        if version == .fourth {
-            var settings = self
-            settings.noWaitPrefixes = Self.standardNoWaitPrefixes
-            return settings
-        }
-        let whole = prefixes.filter { prefix in
-            !exceptions.contains {
-                prefix == Self.allKeys || $0.utf8.starts(with: prefix.utf8) || prefix.utf8.starts(with: $0.utf8)
-            }
-        }
-        return Self(prefixes: whole, waitMilliseconds: waitMilliseconds, windowMilliseconds: windowMilliseconds)
-            .normalized
-    }
+    package var hasOwnNoWaitPrefixes: Bool { isOn && noWaitPrefixes != Self.standardNoWaitPrefixes }
 
     /// Sorts the prefixes by their bytes, and removes duplicates.
     package static func sorted(_ prefixes: [String]) -> [String] {
@@ -113,12 +88,13 @@ package struct CacheAsideSettings: Hashable, Sendable {
 // The encoding in the cluster log, node reports and topology updates. docs/internals/formats.md has the layout.
 
 extension CacheAsideSettings {
-    /// Set in the count of `prefixes` if the fields of cluster version 4 follow them, and in the count of `observed` if
-    /// `noWaitPrefixes` follow those.
+    /// Set in the count of `prefixes` if the hold-off and the other lists follow them, and in the count of `observed`
+    /// if `noWaitPrefixes` follow those.
     private static let extendedBit: UInt8 = 0x80
 
-    private var isExtended: Bool { requiredVersion >= .fourth }
-    private var hasOwnNoWaitPrefixes: Bool { requiredVersion >= .fifth }
+    private var isExtended: Bool {
+        holdOffMilliseconds > 0 || !exceptions.isEmpty || !observed.isEmpty || hasOwnNoWaitPrefixes
+    }
     private var lists: [[String]] { [prefixes, exceptions, observed] + (hasOwnNoWaitPrefixes ? [noWaitPrefixes] : []) }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {

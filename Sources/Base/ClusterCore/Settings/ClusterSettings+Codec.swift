@@ -1,16 +1,7 @@
-// The settings in the cluster log and in node reports. docs/internals/formats.md has the layouts.
+// The settings in the cluster log and in node reports: a list of fields, each with a tag and a length.
+// docs/internals/formats.md has the layout.
 
 extension ClusterSettings {
-    /// How the settings are encoded. A node report names it by its raw value.
-    package enum Layout: UInt8, CaseIterable, Sendable {
-        /// Four bytes, which 0.3 reads. It has no room for another setting.
-        case fixed = 1
-        /// A list of fields, each with a tag and a length.
-        case tagged = 2
-
-        package init(_ version: ClusterVersion) { self = version >= .third ? .tagged : .fixed }
-    }
-
     /// Never reuse a tag. A new one needs a new cluster version, because a node must follow every setting.
     private enum Tag: UInt8, CaseIterable {
         case replicas = 1
@@ -19,47 +10,41 @@ extension ClusterSettings {
         case casBits = 4
         /// Left out while it is off.
         case cacheAside = 5
-        /// These need cluster version 5, and are left out while they have their defaults.
+        /// These are left out while they have their defaults.
         case sessions = 6
         case afterOutage = 7
         case reservations = 8
     }
 
-    /// In the fixed layout, this bit of the partition policy's byte stands for `hasShortUniques`.
-    private static let shortUniquesBit: UInt8 = 0x80
-
-    package init(_ reader: inout ByteReader, as layout: Layout) throws(MalformedBytes) {
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         // What a missing field means. These values are part of the format, even if a setting's default changes.
         var (replicas, partitionCode, fenceDelay, casBits): (UInt8, UInt8, UInt16, UInt8) = (1, 0, 600, 64)
         var (cacheAside, reservations) = (CacheAsideSettings(), Reservations())
         var (sessions, afterOutage) = (SessionPrefixes.standard, OutagePolicy.auto)
-        switch layout {
-        case .fixed:
-            replicas = try reader.integer()
-            let bits: UInt8 = try reader.integer()
-            (partitionCode, casBits) = (bits & ~Self.shortUniquesBit, bits & Self.shortUniquesBit == 0 ? 64 : 32)
-            fenceDelay = try reader.integer()
-        case .tagged:
-            var previous: UInt8 = 0
-            for _ in 0..<(try reader.integer(UInt8.self)) {
-                guard let tag = Tag(rawValue: try reader.integer()), tag.rawValue > previous else {
-                    throw MalformedBytes()
-                }
-                previous = tag.rawValue
-                var value = ByteReader(try reader.bytes(Int(try reader.integer(UInt16.self))))
-                switch tag {
-                case .replicas: replicas = try value.integer()
-                case .partition: partitionCode = try value.integer()
-                case .fenceDelay: fenceDelay = try value.integer()
-                case .casBits: casBits = try value.integer()
-                case .cacheAside: cacheAside = try CacheAsideSettings(&value)
-                case .sessions: sessions = try SessionPrefixes(&value)
-                case .afterOutage: afterOutage = try OutagePolicy(&value)
-                case .reservations: reservations = try Reservations(&value)
-                }
-                guard value.remaining == 0 else { throw MalformedBytes() }
+        var previous: UInt8 = 0
+        for _ in 0..<(try reader.integer(UInt8.self)) {
+            guard let tag = Tag(rawValue: try reader.integer()), tag.rawValue > previous else { throw MalformedBytes() }
+            previous = tag.rawValue
+            var value = ByteReader(try reader.bytes(Int(try reader.integer(UInt16.self))))
+            switch tag {
+            case .replicas: replicas = try value.integer()
+            case .partition: partitionCode = try value.integer()
+            case .fenceDelay: fenceDelay = try value.integer()
+            case .casBits: casBits = try value.integer()
+            case .cacheAside: cacheAside = try CacheAsideSettings(&value)
+            case .sessions: sessions = try SessionPrefixes(&value)
+            case .afterOutage: afterOutage = try OutagePolicy(&value)
+            case .reservations: reservations = try Reservations(&value)
             }
+            guard value.remaining == 0 else { throw MalformedBytes() }
         }
+        try self.init(checking: replicas, partitionCode: partitionCode, fenceDelay: fenceDelay, casBits: casBits)
+        self = with(cacheAside)
+        (self.sessions, self.afterOutage, self.reservations) = (sessions, afterOutage, reservations)
+    }
+
+    /// Throws if a decoded value is out of range.
+    init(checking replicas: UInt8, partitionCode: UInt8, fenceDelay: UInt16, casBits: UInt8) throws(MalformedBytes) {
         // A slice has at most eight owners.
         guard replicas < 8, partitionCode < 3, Self.fenceDelayMillisecondsRange.contains(UInt64(fenceDelay)),
             casBits == 32 || casBits == 64
@@ -70,37 +55,28 @@ extension ClusterSettings {
             fenceDelayMilliseconds: UInt64(fenceDelay),
             hasShortUniques: casBits == 32
         )
-        self = with(cacheAside)
-        (self.sessions, self.afterOutage, self.reservations) = (sessions, afterOutage, reservations)
     }
 
-    package func append(to buffer: inout ByteBuffer, as layout: Layout) {
-        switch layout {
-        case .fixed:
-            buffer.append(replicas)
-            buffer.append(partitionCode | (hasShortUniques ? Self.shortUniquesBit : 0))
-            buffer.appendInteger(UInt16(fenceDelayMilliseconds))
-        case .tagged:
-            let tags = Tag.allCases.filter(hasField)
-            buffer.append(UInt8(tags.count))
-            for tag in tags {
-                buffer.append(tag.rawValue)
-                switch tag {
-                case .replicas: Self.appendValue(replicas, to: &buffer)
-                case .partition: Self.appendValue(partitionCode, to: &buffer)
-                case .fenceDelay: Self.appendValue(UInt16(fenceDelayMilliseconds), to: &buffer)
-                case .casBits: Self.appendValue(UInt8(hasShortUniques ? 32 : 64), to: &buffer)
-                case .cacheAside:
-                    buffer.appendInteger(UInt16(cacheAside.encodedBytes))
-                    cacheAside.append(to: &buffer)
-                case .sessions:
-                    buffer.appendInteger(UInt16(sessions.encodedBytes))
-                    sessions.append(to: &buffer)
-                case .afterOutage: Self.appendValue(afterOutage.code, to: &buffer)
-                case .reservations:
-                    buffer.appendInteger(UInt16(reservations.encodedBytes))
-                    reservations.append(to: &buffer)
-                }
+    package func append(to buffer: inout ByteBuffer) {
+        let tags = Tag.allCases.filter(hasField)
+        buffer.append(UInt8(tags.count))
+        for tag in tags {
+            buffer.append(tag.rawValue)
+            switch tag {
+            case .replicas: Self.appendValue(replicas, to: &buffer)
+            case .partition: Self.appendValue(partitionCode, to: &buffer)
+            case .fenceDelay: Self.appendValue(UInt16(fenceDelayMilliseconds), to: &buffer)
+            case .casBits: Self.appendValue(UInt8(hasShortUniques ? 32 : 64), to: &buffer)
+            case .cacheAside:
+                buffer.appendInteger(UInt16(cacheAside.encodedBytes))
+                cacheAside.append(to: &buffer)
+            case .sessions:
+                buffer.appendInteger(UInt16(sessions.encodedBytes))
+                sessions.append(to: &buffer)
+            case .afterOutage: Self.appendValue(afterOutage.code, to: &buffer)
+            case .reservations:
+                buffer.appendInteger(UInt16(reservations.encodedBytes))
+                reservations.append(to: &buffer)
             }
         }
     }

@@ -11,12 +11,10 @@ package struct ClusterSettings: Hashable, Sendable {
     package let fenceDelayMilliseconds: UInt64
     /// See `ItemRules`.
     package var hasShortUniques: Bool
-    /// Normalized, and off before cluster version 3.
+    /// Always normalized.
     package private(set) var cacheAside = CacheAsideSettings()
-    /// These two have their defaults and no effect before cluster version 5.
     package var sessions = SessionPrefixes.standard
     package var afterOutage = OutagePolicy.auto
-    /// Empty before cluster version 5.
     package var reservations = Reservations()
 
     package init(replicas: UInt8, partitionCode: UInt8, fenceDelayMilliseconds: UInt64, hasShortUniques: Bool = false) {
@@ -39,21 +37,23 @@ package struct ClusterSettings: Hashable, Sendable {
 
     package var withoutCacheAside: ClusterSettings { with(CacheAsideSettings()) }
 
-    /// The settings that a cluster of that version can follow.
-    package func limited(to version: ClusterVersion) -> ClusterSettings {
-        var settings = version >= cacheAside.requiredVersion ? self : with(cacheAside.limited(to: version))
-        if version < .fifth { (settings.sessions, settings.afterOutage) = (.standard, .auto) }
-        if version < .fifth { settings.reservations = Reservations() }
-        return settings
+    /// The four settings that `init` takes. The others have their defaults.
+    package var basics: ClusterSettings {
+        ClusterSettings(
+            replicas: replicas,
+            partitionCode: partitionCode,
+            fenceDelayMilliseconds: fenceDelayMilliseconds,
+            hasShortUniques: hasShortUniques
+        )
     }
 
-    /// The settings for the entry that raises the cluster version. Members report the others that the new version allows
-    /// only afterwards, but these must not have their defaults meanwhile: an outage could remove sessions, and
-    /// new items would get long CAS uniques.
+    /// The settings for the entry that raises the cluster version. The members agree on their own settings only afterwards,
+    /// but these must not have their defaults meanwhile: an outage could remove sessions, and new items would get long CAS
+    /// uniques.
     package func raised(from old: ClusterVersion, to new: ClusterVersion, by proposer: Self) -> ClusterSettings {
         var settings = self
         if old < .fifth { (settings.sessions, settings.afterOutage) = (proposer.sessions, proposer.afterOutage) }
         if old < .sixth, new >= .sixth, proposer.hasShortUniques { settings.hasShortUniques = true }
-        return settings.limited(to: new)
+        return settings
     }
 }

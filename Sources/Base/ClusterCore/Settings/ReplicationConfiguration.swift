@@ -12,13 +12,10 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// How long a write waits for a replica that keeps sending other data. It must leave time for the removal before
     /// the request times out.
     package var progressDeadlineMilliseconds: UInt64 = 2000
-    package var reads = ReadPlace.primary
+    package var reads = ReadPlace.nearest
     /// How long this node's read permits last, counted from their request. With a longer one, a dead replica would delay
     /// writes by more than `writeDeadlineMilliseconds` and its removal do anyway.
     package var readMilliseconds: UInt64 = 100
-    /// Below cluster version 5, how long a primary counts a permit whose length it does not know: that of a 0.5 node, or one
-    /// that the previous primary has granted. It includes the margin for the clocks' rates.
-    package var readMillisecondsMax: UInt64 = 300
     /// The interval at which a replica renews its permit while clients read there. With a longer one, reads of a newly
     /// written value go to the primary for longer.
     package var readRequestMilliseconds: UInt64 = 50
@@ -30,10 +27,8 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var offerMilliseconds: UInt64 = 1000
     /// How long after a refusal the next offer is made.
     package var retryMilliseconds: UInt64 = 10
-    /// Slices that one shard resyncs at a time, at cluster version 1.
-    package var pushedResyncsMax = 16
-    /// The same from cluster version 2 on, where the replica's window limits the bytes.
-    package var pulledResyncsMax = 256
+    /// Slices that one shard resyncs at a time. The replica's window limits their bytes.
+    package var resyncsMax = 256
     /// The bytes of resync data that a node has asked for and not received: it starts in the middle of this range.
     package var resyncWindowBytes = (256 << 10)...(4 << 20)
     /// After this long, a replica asks again for a part of a slice.
@@ -54,7 +49,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     /// Forwarded writes that one shard remembers to detect retries. With more than this in ten seconds, the outcome of
     /// the older ones is unknown.
     package var requestsKnownMax = 8192
-    /// Hashes in one part of an inventory. At cluster version 1 there is one part, and a longer slice is sent whole.
+    /// Hashes in one part of an inventory.
     package var inventoryMax = 4096
     /// The items that a node examines per second after a flush by prefix. An item on disk counts for 64 or more.
     package var flushSweepItemsPerSecond: UInt64 = 1_600_000

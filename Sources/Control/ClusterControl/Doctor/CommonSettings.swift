@@ -35,7 +35,7 @@ struct CommonSettings: Hashable, Sendable {
         var concernsWitnesses: Bool { self == .tokensFile || self == .cluster }
     }
 
-    /// Release 0.4 digests these further settings, in this order. Any other counts only while it is not at its default, so
+    /// These further settings are always digested, in this order. Any other counts only while it is not at its default, so
     /// that the digests of two releases agree. The list is part of the format of node reports, and never grows.
     private static let alwaysDigested = [
         "client.disable-flush-all", "client.disable-watch", "client.listings", "admin.prefix-separator",

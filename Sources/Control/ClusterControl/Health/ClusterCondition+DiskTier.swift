@@ -11,15 +11,7 @@ extension ClusterCondition {
 
     /// The warnings that `status` and `doctor` both show.
     var diskTierWarnings: [String] {
-        if isBelowDiskTierVersion, case let waiting = tiers(where: { _ in true }), !waiting.isEmpty {
-            return [
-                """
-                the disk tier on \(Self.list(waiting)) is unused, because it needs cluster version \
-                \(ClusterVersion.third): upgrade all nodes and gateways, then run 'henge upgrade finalize'
-                """
-            ]
-        }
-        return DiskTierReport.Problem.allCases.compactMap { problem in
+        DiskTierReport.Problem.allCases.compactMap { problem in
             let affected = tiers { $0.problems.contains(problem) }
             return affected.isEmpty ? nil : Self.warning(of: problem, on: Self.list(affected))
         } + reservationWarnings
@@ -42,7 +34,7 @@ extension ClusterCondition {
             return affected.isEmpty ? nil : Self.warning(of: limitation, on: Self.list(affected))
         }
         let lacking = members.filter { $0.isLiving && $0.lifecycle == .up && !$0.isWitness && $0.diskTier == nil }
-        if !lacking.isEmpty, !isBelowDiskTierVersion, !tiers(where: { _ in true }).isEmpty {
+        if !lacking.isEmpty, !tiers(where: { _ in true }).isEmpty {
             warnings.append(
                 """
                 \(Self.list(lacking)) \(lacking.count == 1 ? "has" : "have") no disk tier, and items that are evicted \

@@ -118,8 +118,6 @@ package struct ClusterCondition: Hashable, Sendable {
     var awaitedSlices: AwaitedSlices?
     /// This node's deployment has asked for a zone, whether or not it got one.
     package var isZoneExpected = false
-    /// The cluster version is too low for disk tiers to take items.
-    var isBelowDiskTierVersion = false
     /// Whether the cluster's settings have any, even if they are suspended.
     var hasReservations = false
     /// Sick members first, then broken links.

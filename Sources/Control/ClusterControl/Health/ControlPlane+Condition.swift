@@ -84,24 +84,15 @@ extension ControlPlane {
         condition.starvation = pauses.starvation(now: now.instant)
         let delay = configuration.changeable.rereplicationDelayMilliseconds
         condition.evictionWarning = forecast?.warning(ring, peers, delayMilliseconds: delay, now: now.instant)
-        let differences = settingsDifferences.filter { !profiles.isJustUnlocked($0.settings, now: now.instant) }
+        let differences = settingsDifferences.filter { !profiles.lagsBehindFinalization($0.settings, now: now.instant) }
         condition.settingsWarnings = differences.map {
             """
             \($0.name) is configured with \($0.settings.text), but the cluster uses \(profiles.settings.text): set the \
             same values on all nodes, then run 'henge reload' on each changed node
             """
         }
-        if leaseUntil.nanoseconds > 0 {
-            condition.settingsWarnings += profiles.upgradeWarnings(
-                for: configuration.clusterSettings(at: clusterVersion)
-            )
-        }
         condition.strangers = membership.strangers(now: now.instant)
-        if leaseUntil.nanoseconds > 0, let warning = configuration.changeable.compression.warning(at: clusterVersion) {
-            condition.settingsWarnings.append(warning)
-        }
         condition.hasReservations = !profiles.settings.reservations.isEmpty
-        condition.isBelowDiskTierVersion = isBelowDiskTierVersion
         condition.settingsBeingAdopted = settingsBeingAdopted(now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(now: now.instant) }
         condition.quorumTrouble = quorumTrouble(now: now.instant)

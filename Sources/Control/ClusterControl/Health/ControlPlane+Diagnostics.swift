@@ -21,9 +21,6 @@ extension ControlPlane {
 
     package mutating func note(diskTier: DiskTierReport) { peers.note(diskTier: diskTier) }
 
-    /// Whether the cluster version is known, and too low for disk tiers to take items.
-    package var isBelowDiskTierVersion: Bool { clusterVersion < .third && leaseUntil.nanoseconds > 0 }
-
     func diagnostics(now: Instant) -> NodeDiagnostics? {
         guard let digests = commonDigests else { return nil }
         var diagnostics = NodeDiagnostics()

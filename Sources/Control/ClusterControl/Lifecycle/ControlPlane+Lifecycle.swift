@@ -182,9 +182,8 @@ extension ControlPlane {
         else { return }
         let waited = lifecycle.awaitReplicas(now: now.instant)
         if waited < configuration.changeable.rereplicationDelayMilliseconds {
-            // The leader may hold back a member that keeps failing. A leader of release 0.5 moves votes late.
-            let areVotersEnough =
-                waited >= 5000 && log.appliedVoters.current.count >= 3 && (log.areVotersWell || clusterVersion < .fifth)
+            // The leader may hold back a member that keeps failing.
+            let areVotersEnough = waited >= 5000 && log.appliedVoters.current.count >= 3 && log.areVotersWell
             guard log.hasItsVoters || areVotersEnough, ring.isCurrent || !recovery.hasFormed else { return }
             let hasAll = allSlices { [copies] plane, slice in
                 if !plane.recovery.hasFormed, plane.publisher.primaries[slice] != Self.own { return true }

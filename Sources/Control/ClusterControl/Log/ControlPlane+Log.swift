@@ -61,6 +61,7 @@ extension ControlPlane {
         message.stamp = stamp.withUnsafeBytes { try? LogStamp(decoding: $0) }
         let nodeGeneration = peers[index].nodeGeneration
         if let stamp = message.stamp {
+            if let refusal = refusal(of: stamp, from: index) { return stop(with: .fail(refusal), &call) }
             hearTime(
                 stamp.time,
                 from: nodeGeneration.node,

@@ -47,8 +47,7 @@ extension ControlPlane {
         case .electing: return .electing
         case nil: break
         }
-        let required = clusterVersion.requiredOfMembers
-        let outdated = presentMembers.filter { supportedVersion($0.index).map { $0 < required } ?? false }
+        let outdated = presentMembers.filter { supportedVersion($0.index).map { $0 < clusterVersion } ?? false }
         if !outdated.isEmpty { return .outdatedPeers(names: outdated.map(\.record.name).sorted()) }
         let silent = presentMembers.filter { $0.index > 1 && !peers[$0.index].isControlConnected }.map(\.record.name)
         let names = Set(missingMembers + silent).sorted()
@@ -118,11 +117,9 @@ extension ControlPlane {
     /// Begins a new log at the lowest version that a live member supports.
     private mutating func bootstrap(_ call: inout ControlCall) {
         let supported = presentMembers.filter(\.record.isLiving).compactMap { supportedVersion($0.index) }
-        let version = max(supported.reduce(configuration.bootstrapVersionMax, min), clusterVersion)
-        let start =
-            version > .first
-            ? (version, configuration.ownSettings(at: version), call.now.unixMilliseconds) : nil
-        if version > clusterVersion { setVersion(version, &call) }
+        let version = max(supported.reduce(configuration.newestVersion, min), clusterVersion)
+        let start = (version, configuration.ownSettings(at: version), call.now.unixMilliseconds)
+        if version > profiles.storedVersion { setVersion(version, &call) }
         replaceLog(ClusterLog.founding([log.id], configuration.log, start: start), nil, &call)
     }
 
@@ -182,7 +179,7 @@ extension ControlPlane {
             call.send(.forgetWrites)
         }
         // After the log is cleared: an older cluster may still be at an earlier version.
-        if logSwitch.cause == .otherCluster, let version = logSwitch.version, version < clusterVersion {
+        if logSwitch.cause == .otherCluster, let version = logSwitch.version, version < profiles.storedVersion {
             setVersion(version, &call)
         }
     }

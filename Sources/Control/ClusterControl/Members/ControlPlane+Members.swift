@@ -94,7 +94,7 @@ extension ControlPlane {
 
     mutating func refreshRing(_ call: inout ControlCall) {
         advanceRebalancePause(&call)
-        if clusterVersion >= .fifth { ring.pairNewcomers(membership, peers, localLog.log.table, recovery.memory) }
+        ring.pairNewcomers(membership, peers, localLog.log.table, recovery.memory)
         var fresh: [RingMember] = []
         var freshNumbers: [PeerNumber] = []
         for record in ringRecords(isRebalancePaused: ring.rebalancePause.engagement != nil, call.now) {
@@ -223,7 +223,6 @@ extension ControlPlane {
         let settings = profiles.settings
         // After a hot restart, the inherited settings hold until the log has caught up.
         let (cacheAside, sessions) = publisher.keptIndex == nil ? (settings.cacheAside, settings.sessions) : before
-        if version != self.topology.clusterVersion { call.send(.version(version)) }
         let topology = publisher.publish(
             peers: peers,
             ring: ring,

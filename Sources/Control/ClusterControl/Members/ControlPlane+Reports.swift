@@ -48,8 +48,7 @@ extension ControlPlane {
         report.bytes = UInt64(summary.bytes)
         report.hasDiskFailed = log.hasStorageFailed
         report.settings = ownSettings
-        report.settingsLayout = .init(clusterVersion)
-        if clusterVersion >= .fourth { report.relaying = peers.relaying }
+        report.relaying = peers.relaying
         report.hold = recovery.memory.hold
         report.itemBytesMax = UInt32(configuration.itemBytesMax)
         report.syncMilliseconds = UInt16(clamping: localLog.syncs.milliseconds(at: pauses.runningTime))

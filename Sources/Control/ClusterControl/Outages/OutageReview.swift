@@ -68,7 +68,7 @@ struct OutageReview: Sendable {
     private var nextQuery = Instant(nanoseconds: 0)
     private var nextProposal = Instant(nanoseconds: 0)
     private var quorumUntil = Instant(nanoseconds: 0)
-    /// A longer gap is an outage. Nil before cluster version 5.
+    /// A longer gap is an outage. Nil while the node has no log, or one that is yet to be raised.
     private var limitMilliseconds: UInt64?
     private var mayFlush = false
     /// The checkpoint that the shards continue from, and whether `gap` has taken its time.
@@ -98,7 +98,7 @@ struct OutageReview: Sendable {
 
     /// Call it before the log's lease is used.
     ///
-    /// - Parameter failoverMilliseconds: the longest failover; nil before cluster version 5.
+    /// - Parameter failoverMilliseconds: the longest failover; nil if no gap is to count as an outage.
     mutating func note(quorumUntil: Instant, failoverMilliseconds: UInt64?, policy: OutagePolicy, now: Now) {
         self.quorumUntil = quorumUntil
         limitMilliseconds = failoverMilliseconds.map { rules.ignoresShortOutages ? $0 : 100 }

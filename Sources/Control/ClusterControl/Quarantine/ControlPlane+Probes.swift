@@ -8,13 +8,11 @@ import SliceTable
 
 // Gathers the evidence about sick nodes; see `HealthWatch`.
 extension ControlPlane {
-    private var supportsQuarantine: Bool { clusterVersion >= .fourth }
-
     /// With fewer voters, nobody can tell which of two nodes is the sick one.
     var hasThreeVoters: Bool { log.appliedVoters.current.count >= 3 }
 
     mutating func suspect(_ peer: PeerNumber, now: Instant) {
-        guard supportsQuarantine, hasThreeVoters, let index = peers.index(ofOther: peer), !peers[index].isGone else {
+        guard hasThreeVoters, let index = peers.index(ofOther: peer), !peers[index].isGone else {
             return
         }
         let node = peers[index].nodeGeneration.node
@@ -26,7 +24,7 @@ extension ControlPlane {
         guard peers.health.nextDeadline <= now || replication.summary.disk != DiskEvidence() else { return }
         if peers.health.beginReview(now: now) {
             peers.health.recentVoters.note(localLog.log.appliedVoters.current, now: now)
-            peers.chooseProbeTargets(mayProbe: supportsQuarantine && log.isVoter, now: now)
+            peers.chooseProbeTargets(mayProbe: log.isVoter, now: now)
             reportHealth(&call)
             if !localLog.isBeingReplaced { judgeQuarantine(&call) }
             if drains.isAnyRunning { drains.block(sickMembers(now: now)) }
@@ -40,14 +38,11 @@ extension ControlPlane {
         let findings = peers.health.prober.findings(
             quarantined: quarantinedNodes,
             memberCount: log.members.count,
-            version: clusterVersion,
             rules: configuration.rules,
             now: now
         )
-        let disk = supportsQuarantine ? replication.summary.disk : DiskEvidence()
-        guard let report = peers.health.board.report(of: own, findings: findings, disk: disk, now: now),
-            supportsQuarantine
-        else { return }
+        let disk = replication.summary.disk
+        guard let report = peers.health.board.report(of: own, findings: findings, disk: disk, now: now) else { return }
         // The others need it only for their status.
         let isForAll = !log.pace.isLarge || findings.contains { $0.evidence != nil }
         for node in isForAll ? membership.members.map(\.id) : log.appliedVoters.all where node != own {

@@ -24,7 +24,6 @@ extension ControlPlane {
             table: log.table,
             voters: log.appliedVoters,
             replicas: replicas,
-            version: clusterVersion,
             configuration: configuration,
             now: now
         )
@@ -32,8 +31,8 @@ extension ControlPlane {
 
     /// The leader's part.
     mutating func judgeQuarantine(_ call: inout ControlCall) {
-        guard log.raft.isSettledLeader, clusterVersion >= .fourth else { return peers.health.judge.standBy() }
-        let (now, rules, version) = (call.now.instant, configuration.rules, clusterVersion)
+        guard log.raft.isSettledLeader else { return peers.health.judge.standBy() }
+        let (now, rules) = (call.now.instant, configuration.rules)
         let sick = sickMembers(now: now)
         // A quarantined node that has left the cluster is not among them.
         let spared = sick.filter { $0.obstacle == nil }.map(\.id)
@@ -59,15 +58,7 @@ extension ControlPlane {
         }
         for member in sick where !member.isQuarantined && rules.quarantinesSickNodes {
             let hasObstacle = member.obstacle != nil
-            actions.append(
-                peers.health.judge.judge(
-                    member.id,
-                    member.evidence,
-                    hasObstacle: hasObstacle,
-                    version: version,
-                    now: now
-                )
-            )
+            actions.append(peers.health.judge.judge(member.id, member.evidence, hasObstacle: hasObstacle, now: now))
         }
         for case let action? in actions {
             switch action {

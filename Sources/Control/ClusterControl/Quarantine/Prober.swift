@@ -107,7 +107,6 @@ struct Prober: Sendable {
     func findings(
         quarantined: [NodeID],
         memberCount: Int,
-        version: ClusterVersion,
         rules: ClusterRules = .all,
         now: Instant
     ) -> [SicknessReport.Finding] {
@@ -120,7 +119,7 @@ struct Prober: Sendable {
             if others.isEmpty { continue }
             found[node] = histories[node]?.evidence(beside: rules.comparesSickNodes ? others : [], now: now)
         }
-        if version >= .fifth, rules.findsFlappingNodes {
+        if rules.findsFlappingNodes {
             let compares = rules.comparesFlappingNodes
             let flapping = probed.filter { node in
                 found[node] == nil

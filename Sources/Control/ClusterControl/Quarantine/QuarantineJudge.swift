@@ -46,20 +46,12 @@ struct QuarantineJudge: Sendable {
     }
 
     /// Decides about a sick node that is not quarantined.
-    mutating func judge(
-        _ sick: NodeID,
-        _ evidence: SickEvidence,
-        hasObstacle: Bool,
-        version: ClusterVersion = .newest,
-        now: Instant
-    ) -> Action? {
+    mutating func judge(_ sick: NodeID, _ evidence: SickEvidence, hasObstacle: Bool, now: Instant) -> Action? {
         if hasObstacle { rest(sick, for: Self.calmMilliseconds, now) }
         guard max(nextBeginning, idleUntil[sick] ?? now) <= now else { return nil }
         nextBeginning = now.advanced(byMilliseconds: Self.retryMilliseconds)
         let relapses = cases.first { $0.quarantine.node == sick }?.nextRelapses(now: now) ?? 0
-        return .record(
-            Quarantine(node: sick, evidence: evidence, relapses: relapses, state: version >= .fifth ? .inRing : .timed)
-        )
+        return .record(Quarantine(node: sick, evidence: evidence, relapses: relapses))
     }
 
     /// Decides about a quarantined node.

@@ -15,7 +15,6 @@ struct QuarantineSurvey {
     let table: SliceTable
     let voters: VoterLists
     let replicas: Int
-    let version: ClusterVersion
     let configuration: ControlConfiguration
     let now: Instant
 
@@ -95,9 +94,6 @@ struct QuarantineSurvey {
     }
 
     private func obstacleOfSeveral(for member: SickMember, _ sick: [NodeID], _ copies: HealthyCopies) -> String? {
-        guard version >= .fifth else {
-            return "another node is sick too, and several quarantines need cluster version \(ClusterVersion.fifth)"
-        }
         guard member.isQuarantined || peers.health.judge.nodes.count < Quarantine.activeMax else {
             return "\(Quarantine.activeMax) nodes are quarantined already"
         }

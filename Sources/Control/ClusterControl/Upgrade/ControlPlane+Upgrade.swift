@@ -12,22 +12,17 @@ import SliceTable
 extension ControlPlane {
     // MARK: - Following
 
+    /// The version whose formats this node uses. It is never below `ClusterVersion.oldest`, even if the log's is.
     package var clusterVersion: ClusterVersion { profiles.version }
     package var clusterSettings: ClusterSettings { profiles.settings }
     package var replicas: Int { Int(profiles.settings.replicas) }
     package var partition: PartitionPolicy { profiles.settings.partition }
 
-    /// The part of this node's settings that the cluster version allows. Nodes report, compare and propose only this.
+    /// What this node is configured with, which may differ from `clusterSettings`.
     var ownSettings: ClusterSettings { configuration.ownSettings(at: clusterVersion) }
 
-    /// Whether this node has cache-aside settings that need a newer cluster version.
-    var isCacheAsideAwaitingUpgrade: Bool {
-        clusterVersion < configuration.changeable.cacheAside.limited(to: .fourth).requiredVersion
-            && leaseUntil.nanoseconds > 0
-    }
-
     var compression: CompressionMode {
-        configuration.changeable.compression.mode(at: clusterVersion, replicas: replicas, hasPeer: peers.hasStoringPeer)
+        configuration.changeable.compression.mode(replicas: replicas, hasPeer: peers.hasStoringPeer)
     }
 
     var itemRules: ItemRules {
@@ -40,11 +35,8 @@ extension ControlPlane {
 
     /// The members whose own settings differ from the cluster's, by name.
     package var settingsDifferences: [(name: String, settings: ClusterSettings)] {
-        let ignoresCacheAside = awaitsTaggedReports
-        return presentMembers.compactMap { index, record in
-            guard let own = reportedSettings(index), own != profiles.settings,
-                !ignoresCacheAside || own.withoutCacheAside != profiles.settings.withoutCacheAside
-            else { return nil }
+        presentMembers.compactMap { index, record in
+            guard let own = reportedSettings(index), own != profiles.settings else { return nil }
             return (record.name, own)
         }.sorted { $0.name < $1.name }
     }
@@ -65,21 +57,8 @@ extension ControlPlane {
         return isFollowed && stored == Slice.count * min(replicas + 1, ring.members.count) ? nil : own
     }
 
-    /// Nil also while a member reports only a part of them.
     private func reportedSettings(_ index: Int) -> ClusterSettings? {
-        if index == PeerTable.ownIndex { return ownSettings }
-        return hasPartialReport(index) ? nil : peers[index].report.settings?.limited(to: clusterVersion)
-    }
-
-    /// Whether a member's last report is from before it learned of cluster version 3, and so lacks its cache-aside settings.
-    private func hasPartialReport(_ index: Int) -> Bool {
-        index != PeerTable.ownIndex && clusterVersion >= .third && peers[index].report.settings != nil
-            && peers[index].report.settingsLayout == .fixed
-    }
-
-    /// True for a moment after a finalization, when it is not known yet whether the members agree on cache-aside.
-    private var awaitsTaggedReports: Bool {
-        presentMembers.contains { $0.record.isLiving && hasPartialReport($0.index) }
+        index == PeerTable.ownIndex ? ownSettings : peers[index].report.settings
     }
 
     /// Whether all members are up and have these settings.
@@ -91,7 +70,7 @@ extension ControlPlane {
     /// is closed to older programs before it holds anything that they cannot read.
     mutating func followProfile(_ profile: ClusterProfile?, _ call: inout ControlCall) {
         guard let profile else { return }
-        if profile.version > clusterVersion {
+        if profile.version > profiles.storedVersion {
             setVersion(profile.version, &call)
             if recovery.memory.members != nil { call.effects.append(.log(.finalized(profile.version))) }
         }
@@ -119,16 +98,15 @@ extension ControlPlane {
             if hello.lane == .control, case .seeking = membership.phase {
                 withMembership(&call) { $0.noteMemberCall(from: hello.origin, now: $1, effects: &$2) }
             } else if hello.lane == .control, let origin = hello.origin, let addressee = hello.addressee,
-                addressee != log.id, hello.supportedVersion >= .fourth
+                addressee != log.id
             {
-                // Release 0.4 would take the hello for an invitation to merge.
                 withMembership(&call) { $0.noteMisdirectedCall(by: hello.node, from: origin, now: $1, effects: &$2) }
             }
             return .none
         }
         guard number != Self.own else { return .none }
         peers.noteSupported(hello.supportedVersion, by: number)
-        return hello.supportedVersion >= clusterVersion.requiredOfMembers ? number : .none
+        return hello.supportedVersion >= clusterVersion ? number : .none
     }
 
     /// The newest cluster version of a member's program; nil if the member has not connected.
@@ -155,7 +133,7 @@ extension ControlPlane {
 
     /// `clusterVersion` rises as soon as the entry is stored, this only when it is committed.
     private var committedVersion: ClusterVersion {
-        leaseUntil.nanoseconds == 0 ? clusterVersion : log.table.profile?.version ?? .first
+        leaseUntil.nanoseconds == 0 ? profiles.storedVersion : log.table.version
     }
 
     /// The members, sorted by name. A voter that has been absent since this node started is a member too.
@@ -214,7 +192,8 @@ extension ControlPlane {
         if membership.ownRecord.protocolVersion != clusterVersion.peerProtocol {
             withMembership(&call) { [clusterVersion] in $0.setClusterVersion(clusterVersion, now: $1, effects: &$2) }
         }
-        let version = log.table.profile?.version ?? .first
+        let version = log.table.version
+        guard version >= .oldest else { return raiseOldLog(&call) }
         if version < configuration.newestVersion {
             profiles.upgrades.note(isBlocked: !upgradeBlockers(now).isEmpty, now: now)
         }
@@ -231,7 +210,7 @@ extension ControlPlane {
                 by: configuration.ownSettings(at: newest)
             )
             profile = ClusterProfile(version: newest, id: id, settings: settings)
-        } else if version == clusterVersion || own == own.limited(to: .second), areAgreedAndNew(own) {
+        } else if areAgreedAndNew(own) {
             // At the log's version: a pending upgrade does not hold back a change of settings.
             profile = ClusterProfile(version: version, id: id, settings: own)
         } else {
@@ -242,13 +221,9 @@ extension ControlPlane {
     }
 
     private mutating func warnAboutSettings(_ own: ClusterSettings, _ call: inout ControlCall) {
-        if profiles.noteCacheAside(isAwaitingUpgrade: isCacheAsideAwaitingUpgrade) {
-            call.effects.append(.log(.cacheAsideAwaitsUpgrade))
-        }
-        // After a finalization, cache-aside comes on by itself.
-        let differsInCacheAside = own != profiles.settings && own.withoutCacheAside == profiles.settings
-        if differsInCacheAside, awaitsTaggedReports || areAgreed(own) { return }
-        if profiles.isJustUnlocked(own, now: call.now.instant) { return }
+        // After an old log is raised, cache-aside comes on by itself.
+        if own != profiles.settings, own.withoutCacheAside == profiles.settings, areAgreed(own) { return }
+        if profiles.lagsBehindFinalization(own, now: call.now.instant) { return }
         if let text = profiles.takeWarning(own: own) { call.effects.append(.log(.settingsDiffer(text))) }
     }
 

@@ -5,31 +5,34 @@ struct ProfileTracker: Sendable {
     /// For this long after the cluster has adopted settings or a version, members' reports may still be from before.
     static let staleReportMilliseconds: UInt64 = 10_000
 
-    /// The version of the data directory, which is the newest that the log has named.
-    private(set) var version: ClusterVersion
-    /// The cluster's settings: the log's, or at cluster version 1 those of this node's start.
+    /// The version of the data directory, which is the newest that the log has named. It is below `ClusterVersion.oldest`
+    /// while the node has no log, and until an old log is raised.
+    private(set) var storedVersion: ClusterVersion
+    /// The cluster's settings: the log's, or those of this node's start while the log records none.
     private(set) var settings: ClusterSettings
     /// When `settings` last changed.
     private(set) var adoptedAt: Instant?
-    /// When `version` last rose in this process, and what it was before.
-    private(set) var lastRaise: (from: ClusterVersion, at: Instant)?
+    /// When this process saw an upgrade finalized.
+    private var finalizedAt: Instant?
     var upgrades = UpgradeWatch()
     /// The differing own settings that were last warned about.
     private var warnedSettings: ClusterSettings?
-    private var isCacheAsideAwaitingUpgrade = false
     private var reservations = ReservationTracker()
     private var nextProposal = Instant(nanoseconds: 0)
     private let retryMilliseconds: UInt64
 
-    init(version: ClusterVersion, settings: ClusterSettings, retryMilliseconds: UInt64) {
-        self.version = version
+    init(storedVersion: ClusterVersion, settings: ClusterSettings, retryMilliseconds: UInt64) {
+        self.storedVersion = storedVersion
         self.settings = settings
         self.retryMilliseconds = retryMilliseconds
     }
 
+    /// The version whose formats this node uses.
+    var version: ClusterVersion { max(storedVersion, .oldest) }
+
     mutating func setVersion(_ version: ClusterVersion, now: Instant) {
-        if version > self.version { lastRaise = (self.version, now) }
-        self.version = version
+        if storedVersion >= .oldest, version > storedVersion { finalizedAt = now }
+        storedVersion = version
     }
 
     /// Assumes that the cluster has the version's default size of CAS uniques, so that `adopt` reports no change for that.
@@ -40,15 +43,13 @@ struct ProfileTracker: Sendable {
         ItemRules(hasShortUniques: settings.hasShortUniques, derivesShortUniques: version >= .sixth)
     }
 
-    /// Whether these settings differ from the cluster's only in what the finalization of a moment ago has allowed. Members
-    /// report that part only once they have learned of the new version.
-    func isJustUnlocked(_ reported: ClusterSettings, now: Instant) -> Bool {
-        guard let raise = lastRaise, raise.from >= .third,
-            now.milliseconds(since: raise.at) < Self.staleReportMilliseconds
-        else { return false }
-        var before = reported.limited(to: raise.from)
-        if raise.from < .sixth, version >= .sixth, settings.hasShortUniques { before.hasShortUniques = true }
-        return reported != settings && before == settings.limited(to: raise.from)
+    /// Whether these settings differ from the cluster's only in the default that a recent finalization has changed. A member
+    /// reports the new default only once it has learned of the new version.
+    func lagsBehindFinalization(_ reported: ClusterSettings, now: Instant) -> Bool {
+        guard let finalizedAt, now.milliseconds(since: finalizedAt) < Self.staleReportMilliseconds else { return false }
+        var updated = reported
+        updated.hasShortUniques = true
+        return reported != settings && updated == settings
     }
 
     /// Returns whether the settings have changed.
@@ -64,40 +65,9 @@ struct ProfileTracker: Sendable {
         guard differing != warnedSettings else { return nil }
         warnedSettings = differing
         guard differing != nil else { return nil }
-        let condition = version == .first ? "after 'henge upgrade finalize', " : ""
         return
             "this node has \(own.text), but follows the cluster's \(settings.text); the cluster adopts new values "
-            + "\(condition)when all members have them"
-    }
-
-    /// Warnings about the settings of this node that need a newer cluster version.
-    func upgradeWarnings(for configured: ClusterSettings) -> [String] {
-        var warnings: [String] = []
-        if case let needed = configured.cacheAside.limited(to: .fourth).requiredVersion, version < needed {
-            let subject =
-                needed < .fourth || version < .third
-                ? "cache-aside is configured but off, because it needs"
-                : "cache-aside.hold-off, cache-aside.observe and the prefixes that cache-aside.except narrows are off, "
-                    + "because they need"
-            warnings.append("\(subject) cluster version \(needed)")
-        }
-        if version < .fifth, configured.sessions != .standard || configured.afterOutage == .flush {
-            warnings.append(
-                "sessions.prefixes and cluster.after-outage have no effect yet, because they need cluster version 5"
-            )
-        }
-        if version < .fifth, configured.cacheAside.requiredVersion >= .fifth {
-            warnings.append("cache-aside.no-wait keeps its default, because a change needs cluster version 5")
-        }
-        if version < .fifth, !configured.reservations.isEmpty {
-            warnings.append("store.reserve has no effect yet, because it needs cluster version 5")
-        }
-        return warnings.map { $0 + ": upgrade all nodes and gateways, then run 'henge upgrade finalize'" }
-    }
-
-    /// Returns whether the wait has just begun.
-    mutating func noteCacheAside(isAwaitingUpgrade: Bool) -> Bool {
-        !exchange(&isCacheAsideAwaitingUpgrade, with: isAwaitingUpgrade) && isAwaitingUpgrade
+            + "when all members have them"
     }
 
     /// Call it only once the settings are the log's.

@@ -22,7 +22,7 @@ package struct UpgradeView: Hashable, Sendable {
         }
     }
 
-    package var version = ClusterVersion.first
+    package var version = ClusterVersion.oldest
     /// The newest version that this node supports.
     package var supported = ClusterVersion.newest
     package var members: [Member] = []

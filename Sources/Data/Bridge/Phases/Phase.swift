@@ -57,6 +57,6 @@ package struct SavedState: Codable, Sendable {
     /// When the phase began.
     var unixMilliseconds: UInt64
     var ignoredHosts: [String]
-    /// True in the phase `old` after `back` and `finish`; otherwise nil. Release 0.5 ignores it.
+    /// True in the phase `old` after `back` and `finish`; otherwise nil.
     var hasGoneBack: Bool?
 }

@@ -23,7 +23,6 @@ package struct GatewayLink: Sendable {
     package let isRelayed: Bool
     private let callSerial: UInt64
     let access: GatewayAccess
-    private let supportedVersion: ClusterVersion
     private let frameBytesMax: Int
     /// The rest of a frame that is too long.
     private var skippedBytes = 0
@@ -35,7 +34,6 @@ package struct GatewayLink: Sendable {
         caller = GatewayCaller(gateway: hello.node, keyID: access.keyID, worker: hello.worker)
         (isRelayed, callSerial) = (hello.isRelayed, hello.callSerial)
         self.access = access
-        supportedVersion = hello.supportedVersion
         // A flush lists each slice in six bytes.
         frameBytesMax = max(itemBytesMax, 6 * Slice.count) + Self.headBytes
     }
@@ -109,7 +107,7 @@ package struct GatewayLink: Sendable {
             } else {
                 let request = try TopologyRequest(body)
                 report = request.report ?? report
-                feed.serve(request, link: number, supported: supportedVersion, plane.topology, &turn)
+                feed.serve(request, link: number, plane.topology, &turn)
             }
         }
         return consumed

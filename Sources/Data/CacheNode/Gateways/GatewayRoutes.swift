@@ -25,7 +25,7 @@ struct GatewayRoutes {
     private var epochs = [UInt32](repeating: 0, count: Slice.count)
     private var desired = [PeerNumber](repeating: .none, count: Slice.count)
     private var ownerCount = 1
-    private var clusterVersion = ClusterVersion.first
+    private var clusterVersion = ClusterVersion.oldest
     private var cacheAside = CacheAsideSettings()
     private var sessions = SessionPrefixes.empty
     private var failoverMillisecondsMax: UInt64?
@@ -86,7 +86,6 @@ struct GatewayRoutes {
             clients: clients,
             clusterVersion: clusterVersion,
             replicas: ownerCount - 1,
-            needsPrimaryResponses: clusterVersion < .fifth,
             isCutOff: isCutOff,
             lacksQuorum: lacksQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,

@@ -4,9 +4,9 @@ package import ClusterCore
 package struct KnownNodes: Hashable, Sendable {
     /// The cluster addresses of the nodes.
     package var addresses: [Endpoint]
-    /// The seeds that led to them. Release 0.3 passes none.
+    /// The seeds that led to them.
     package var seeds: [String]
-    /// The ids of the nodes. Release 0.4 passes none.
+    /// The ids of the nodes.
     package var ids: [NodeID]
 
     package init(addresses: [Endpoint] = [], seeds: [String] = [], ids: [NodeID] = []) {

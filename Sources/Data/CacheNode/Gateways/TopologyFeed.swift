@@ -11,26 +11,24 @@ package struct TopologyFeed: Sendable {
     /// Empty until the first request.
     private var history = RouteHistory()
     /// Requests for the present version, oldest first; one for each link.
-    private var waiting: [(link: UInt32, supported: ClusterVersion, until: Instant)] = []
+    private var waiting: [(link: UInt32, until: Instant)] = []
 
     package init() {}
 
     /// When `advance` has something to do, unless the topology changes.
     package var nextDeadline: Instant { waiting.first?.until ?? .distantFuture }
 
-    /// - Parameter supported: the newest cluster version of the gateway's program, which may be older than the cluster's.
     package mutating func serve(
         _ request: TopologyRequest,
         link: UInt32,
-        supported: ClusterVersion,
         _ topology: Topology,
         _ turn: inout Turn
     ) {
         end(link)
         guard request.knownVersion == topology.version, topology === history.topology, turn.mayServe else {
-            return respond(on: link, supported, since: request.knownVersion, topology, &turn)
+            return respond(on: link, since: request.knownVersion, topology, &turn)
         }
-        waiting.append((link, supported, turn.now.instant.advanced(byMilliseconds: Self.heartbeatMilliseconds)))
+        waiting.append((link, turn.now.instant.advanced(byMilliseconds: Self.heartbeatMilliseconds)))
     }
 
     /// The link is closed.
@@ -43,12 +41,11 @@ package struct TopologyFeed: Sendable {
         let now = turn.now.instant
         let due = waiting.prefix { topology.version != known || $0.until <= now }
         waiting.removeFirst(due.count)
-        for (link, supported, _) in due { respond(on: link, supported, since: known, topology, &turn) }
+        for (link, _) in due { respond(on: link, since: known, topology, &turn) }
     }
 
     private mutating func respond(
         on link: UInt32,
-        _ supported: ClusterVersion,
         since known: UInt64,
         _ topology: Topology,
         _ turn: inout Turn
@@ -60,8 +57,6 @@ package struct TopologyFeed: Sendable {
             (update.clusterVersion, update.ownerCount) = (topology.clusterVersion, topology.ownerCount)
             if known != topology.version {
                 history.addChanges(since: known < topology.version ? known : 0, to: &update)
-                update.cacheAside = update.cacheAside.limited(to: supported)
-                if supported < .fifth { update.sessions = .empty }
             }
         }
         turn.send(to: .link(link)) { update.append(to: &$0) }

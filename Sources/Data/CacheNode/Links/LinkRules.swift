@@ -228,15 +228,13 @@ package struct LinkRules: Sendable {
         return own.lane == .data ? sharing(own, with: nodeGeneration) : own
     }
 
-    private var clusterVersion: ClusterVersion { topology?.clusterVersion ?? .first }
+    private var clusterVersion: ClusterVersion { topology?.clusterVersion ?? .oldest }
 
-    /// After finalization, a hello offers no protocol version from before it. A member offers none that only
-    /// gateways may speak.
+    /// After finalization, a hello offers no protocol version from before it.
     private func restricted(_ own: Hello) -> Hello {
         var hello = own
         let newest = own.versions.upperBound
-        let oldest = own.lane == .gateway ? Frame.oldestVersion : Frame.oldestMemberVersion
-        hello.versions = min(max(oldest, clusterVersion.peerProtocol), newest)...newest
+        hello.versions = min(clusterVersion.peerProtocol, newest)...newest
         return hello
     }
 

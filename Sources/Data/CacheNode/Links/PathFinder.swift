@@ -108,7 +108,7 @@ package struct PathFinder: Sendable {
 
     /// Call it if connecting to the member failed, a connection stalled, or the member connected through a relay.
     package mutating func suspect(_ peer: PeerNumber, now: Instant) {
-        guard rules.relaysBrokenLinks, let topology, topology.clusterVersion >= .fourth, topology.peers.count > 2,
+        guard rules.relaysBrokenLinks, let topology, topology.peers.count > 2,
             let target = topology.peer(peer)?.nodeGeneration.node
         else { return }
         var path = paths[target] ?? Path()

@@ -49,7 +49,6 @@ package enum ReplicationCommand: Sendable {
     case ring(Topology)
     /// The cache-aside settings or the sessions have changed. The topology may have no ring yet.
     case cacheAside(Topology)
-    case version(ClusterVersion)
     case itemRules(ItemRules)
     case compression(CompressionMode)
     case reservations(ReservationMap)

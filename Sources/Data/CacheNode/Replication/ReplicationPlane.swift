@@ -70,10 +70,7 @@ package struct ReplicationPlane: ~Copyable {
         diskWork = shards.makeDiskWork()
         // When kept items were written is unknown, so the first sample gives them the latest possible index.
         if configuration.clusterRules.checkpointCountsAsWritten { writes.advance(to: shards.restoredIndex) }
-        shards.withEach {
-            $0.begin(nodeGeneration)
-            $0.adopt(topology.clusterVersion)
-        }
+        shards.withEach { $0.begin(nodeGeneration) }
     }
 
     package var resyncWindowBytes: Int { pacer.windowBytes }
@@ -111,7 +108,6 @@ package struct ReplicationPlane: ~Copyable {
             ring = topology
             shards.withEach { $0.follow(topology) }
         case .cacheAside(let topology): shards.withEach { $0.adoptCacheAside(of: topology, turn.context) }
-        case .version(let version): shards.withEach { $0.adopt(version) }
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .compression(let mode): shards.withEach { $0.store.compression = mode }
         case .reservations(let map): shards.withEach { $0.store.reservations = map }
@@ -249,8 +245,12 @@ package struct ReplicationPlane: ~Copyable {
 
     private func reportApplied(to primary: NodeSlot, askedAt: Instant?, _ turn: inout Turn) {
         guard hasSlot else { return }
-        var request = ReadRequest(askedAt: askedAt, appliedIndex: applied.index, branch: applied.branch)
-        request.milliseconds = UInt16(clamping: configuration.readMilliseconds)
+        let request = ReadRequest(
+            askedAt: askedAt,
+            appliedIndex: applied.index,
+            branch: applied.branch,
+            milliseconds: UInt16(clamping: configuration.readMilliseconds)
+        )
         turn.signals.append(.readRequest(request, to: primary, logNumber: applied.logNumber))
     }
 

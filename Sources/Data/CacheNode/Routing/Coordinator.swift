@@ -162,7 +162,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if request.pointee.isAbandonable, peer == routes.own || routes.isConnected(to: peer),
             let abandonment = delegate.abandonment(of: request, now)
         {
-            request.pointee.abandon(abandonment, checksKey: routes.checksAbandonedKeys, configuration.rules)
+            request.pointee.abandon(abandonment, configuration.rules)
             if request.pointee.substitute == .drop {
                 return finish(id, request, ReplyView(reply: .notStored), &delegate, turn.now)
             }

@@ -86,7 +86,6 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if !frame.isRead, configuration.rules.refusesOvertakenDeletes || AbandonedWrite.concerns(frame.verb) {
             frame.abandonableAt = .max
         }
-        if frame.writer != 0, !routes.checksAbandonedKeys { frame.writer = 0 }
         let timeout =
             suspension.isAwaited
             ? configuration.timeoutMilliseconds(isRead: frame.isRead) : configuration.requestMilliseconds

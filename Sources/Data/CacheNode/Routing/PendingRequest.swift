@@ -267,9 +267,9 @@ struct PendingRequest<Tag> {
     /// Chooses the substitute of a write whose client has closed.
     ///
     /// - Parameter checksKey: whether primaries can tell if the key has changed.
-    mutating func abandon(_ abandonment: Abandonment, checksKey: Bool, _ rules: ReplicationRules) {
+    mutating func abandon(_ abandonment: Abandonment, _ rules: ReplicationRules) {
         var known = abandonment
-        if isSuperseded || !checksKey { known.sentAfter = nil }
+        if isSuperseded { known.sentAfter = nil }
         substitute = AbandonedWrite(verb, known, rules)
         if substitute.isRefusal { isAbandonable = false }
     }

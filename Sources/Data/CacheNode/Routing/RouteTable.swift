@@ -59,11 +59,7 @@ struct RouteTable: ~Copyable {
     }
 
     /// Whether there are replicas that can answer for a silent primary.
-    var hasFailoverReads: Bool { topology.clusterVersion > .first && topology.ownerCount > 1 }
-
-    /// Whether primaries can tell if the key of an abandoned write has changed.
-    @inline(__always)
-    var checksAbandonedKeys: Bool { topology.clusterVersion >= .third }
+    var hasFailoverReads: Bool { topology.ownerCount > 1 }
 
     init(_ topology: Topology, reads: ReadPlace?) {
         self.topology = topology

@@ -138,8 +138,3 @@ struct KeyListing {
         }
     }
 }
-
-extension ListingScope {
-    /// Nodes cannot ask each other for keys before cluster version 2.
-    func coversOtherNodes(in topology: Topology) -> Bool { self == .cluster && topology.clusterVersion > .first }
-}

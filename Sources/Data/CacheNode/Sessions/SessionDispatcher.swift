@@ -484,7 +484,7 @@ struct SessionDispatcher: ~Copyable {
                 dumpsAllowed: mayList(session),
                 answersPending: session.hasPlaces
             )
-            let isLocal = !listings.coversOtherNodes(in: router.topology)
+            let isLocal = listings != .cluster
             session.storage.pointee.state.listing = KeyListing.answer(query, isLocal: isLocal, session)
         case .configuration: statistics.answerConfiguration(request, session, router.topology.clients, turn.now)
         case .shutdown:

@@ -8,8 +8,7 @@ extension SessionState {
     private static let logins: [LoginState] = [.done, .offered, .needed]
     private static let languages: [Bool?] = [nil, false, true]
     private static let multiGets: [Request.Command] = [.get, .gets, .gat, .gats]
-    /// Precedes the tenant and the state of a confined session. Releases up to 0.5 cannot decode it, and so close the
-    /// connection instead of continuing it without its tenant.
+    /// Precedes the tenant and the state of a confined session.
     private static let confinedMark: UInt8 = 0xff
 
     /// Whether the session can continue in a process with, or without, a users file.
@@ -30,7 +29,7 @@ extension SessionState {
         let position = parser.position
         append(position.isBinary, of: Self.languages)
         buffer.appendInteger(position.swallowCount)
-        // Release 0.3 would send a watcher nothing, so it is told to close the connection.
+        // A watcher counts as closing here. The topics at the end revoke that.
         for flag in [position.isClosed, isClosing || !watched.isEmpty] { append(flag, of: [false, true]) }
         append(login, of: Self.logins)
         buffer.appendBlock { $0.append(credential?.description ?? "") }
@@ -83,8 +82,6 @@ extension SessionState {
         )
         var dump = ByteReader(try reader.block())
         if dump.remaining > 0 { listing = try KeyListing(&dump) }
-        // Release 0.3 ends here.
-        guard reader.remaining > 0 else { return }
         sentAfter = Instant(nanoseconds: try reader.integer())
         let number: UInt32 = try reader.integer()
         assignWriter(number)

@@ -58,7 +58,6 @@ enum Metrics {
         cluster(snapshot, facts, counters, shared.encryptionMetrics, &page)
         flushes(rules: shared.shards?.flushRuleCount() ?? 0, counters, &page)
         upgrade(snapshot.upgrade, &page)
-        aliases(snapshot, facts, counters, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)
         gateways(shared.gateways.statistics, facts, &page)
@@ -274,43 +273,6 @@ enum Metrics {
         )
         let remaining = upgrade.remainingMilliseconds.map { seconds(microseconds: $0 &* 1000) }
         page.sample("henge_upgrade_finalize_seconds", [], remaining ?? "+Inf")
-    }
-
-    /// Names of an earlier release, with their original types and units.
-    private static func aliases(
-        _ snapshot: ClusterSnapshot,
-        _ facts: NodeStatistics,
-        _ counters: ShardCounters,
-        _ page: inout Page
-    ) {
-        page.gauge(
-            "process_cpu_user_microseconds",
-            "User CPU time of the process, in microseconds. Prefer process_cpu_seconds_total.",
-            facts.process.userMicroseconds
-        )
-        page.gauge(
-            "process_cpu_system_microseconds",
-            "System CPU time of the process, in microseconds. Prefer process_cpu_seconds_total.",
-            facts.process.systemMicroseconds
-        )
-        page.gauge(
-            "henge_write_wait_max_microseconds",
-            "Alias of henge_write_wait_max_seconds, in microseconds.",
-            facts.longestPauseNanoseconds / 1000
-        )
-        page.gauge(
-            "henge_gossip_inbox_age_max_microseconds",
-            "Alias of henge_gossip_inbox_age_max_seconds, in microseconds.",
-            UInt64(snapshot.membership.inboxAgeMaxMicroseconds)
-        )
-        page.counter("henge_takeovers_total", "Alias of henge_slices_begun_total.", counters.begun)
-        page.counter("henge_claims_total", "Alias of henge_slices_begun_total.", counters.begun)
-        page.counter(
-            "henge_in_sync_exclusions_total",
-            "Alias of henge_copy_late_total, summed over all peers.",
-            snapshot.members.reduce(0) { $0 + $1.lateCount }
-        )
-        page.counter("henge_renounced_total", "Alias of henge_recoveries_total.", snapshot.outcomes.recoveries)
     }
 
     private static func task(_ last: DrainTask?, _ page: inout Page) {

@@ -137,6 +137,16 @@ final class GatewayLoop {
         let now = loop.readMonotonicClock()
         switch event {
         case .connected(let node): follower.connected(to: node, now: now, effects: &effects)
+        case .update(let update) where update.isTooOld:
+            call?.close()
+            receive(
+                .failed(
+                    """
+                    the cluster runs at cluster version \(update.clusterVersion), and this gateway needs version \
+                    \(ClusterVersion.oldest): run 'henge upgrade finalize', or roll the gateway back to 0.6
+                    """
+                )
+            )
         case .update(let update):
             lastFailure = ""
             follower.receive(update, now: now, effects: &effects)

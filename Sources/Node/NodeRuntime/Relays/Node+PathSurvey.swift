@@ -10,9 +10,9 @@ extension Node {
     /// Surveys run one at a time, and apart from the control thread, whose lease their handshakes would delay.
     private static let surveyQueue = DispatchQueue(label: "henge-doctor")
 
-    /// Tests the paths between the members that have responded to a doctor check. Nil before cluster version 4.
+    /// Tests the paths between the members that have responded to a doctor check.
     package func surveyPaths(after check: DoctorCheck) async -> PathSurvey? {
-        guard let topology = shared.relays.topology.withLock({ $0 }), topology.clusterVersion >= .fourth,
+        guard let topology = shared.relays.topology.withLock({ $0 }),
             let own = topology.peer(topology.own)
         else { return nil }
         let running = check.members.filter { $0.reply != nil || $0.isHeardByDatagram }

@@ -103,9 +103,6 @@ final class RuntimeStatistics: StatisticsSource {
             ("slices_learned", "\(census.resynced)"),
             ("slices_lost", "\(census.lost)"),
             ("writes_lost", "\(census.lostWrites)"),
-            // Aliases: the names of an earlier release.
-            ("slices_taken_over", "\(census.begun)"),
-            ("slices_started_empty", "\(census.emptied)"),
         ]
             + shared.workers.enumerated().map { index, worker in
                 ("worker_\(index)_connections", "\(worker.connections.load(ordering: .relaxed))")

@@ -76,7 +76,6 @@ public final class DiskLog: @unchecked Sendable {
     private var admissions = AdmissionQueue()
     /// True from `begin` until `freeze`.
     private var isRunning = false
-    private var isEnabled = false
     private var isFailing = false
     /// When a write last completed, or the log was last seen to keep up.
     private var progressAt = Instant.distantFuture
@@ -168,9 +167,6 @@ public final class DiskLog: @unchecked Sendable {
         }
     }
 
-    /// Sets whether the log accepts records.
-    package func setEnabled(_ isEnabled: Bool) { locked { self.isEnabled = isEnabled } }
-
     /// Sets the branch that all items of the store belong to; nil while that is unknown. Nothing is cleaned meanwhile.
     package func setLabel(_ label: DiskLabel?) {
         locked {
@@ -204,7 +200,7 @@ public final class DiskLog: @unchecked Sendable {
     func append(_ item: ItemView, _ cause: Cause, now: Now) -> Result<Stub.Fields, Refusal> {
         let bytes = DiskRecord.byteCount(of: item)
         return locked {
-            guard isRunning, isEnabled else { return .failure(.other) }
+            guard isRunning else { return .failure(.other) }
             guard bytes <= configuration.recordBytesMax else { return refuse(\.sizeRefusals) }
             guard cause != .write || budget.admits(item) else { return refuse(\.budgetRefusals) }
             if backlog == .none { progressAt = now.instant }
@@ -286,20 +282,20 @@ public final class DiskLog: @unchecked Sendable {
 
     /// `none` while the disk is stalled or failing, so that it does not stop the node.
     public func pressure(now: Instant) -> Pressure {
-        locked { backlog == .none || !isRunning || !isEnabled || hasStopped(now) ? .none : backlog }
+        locked { backlog == .none || !isRunning || hasStopped(now) ? .none : backlog }
     }
 
     /// Whether a primary may execute a write that brings so many bytes into memory. Refused writes get their turn in order.
     public func admitsWrite(of hash: UInt64, bytes: Int, now: Instant) -> Bool {
         locked {
-            guard isRunning, isEnabled, !hasStopped(now) else { return true }
+            guard isRunning, !hasStopped(now) else { return true }
             let room = backlog == .none ? configuration.bufferBytes / 2 - queue.pendingBytes : 0
             return admissions.admits(hash, bytes: bytes, roomBytes: room, now: now)
         }
     }
 
     /// Whether the log works and is not behind.
-    public var keepsUp: Bool { locked { isRunning && isEnabled && !isFailing && backlog == .none } }
+    public var keepsUp: Bool { locked { isRunning && !isFailing && backlog == .none } }
 
     private var backlog: Pressure {
         if queue.pendingBytes >= configuration.bufferBytes / 4 * 3 || regions.freeCount < 2 { return .severe }
@@ -380,7 +376,7 @@ public final class DiskLog: @unchecked Sendable {
             unixMilliseconds = now.unixMilliseconds
             budget.advance(to: now.unixMilliseconds)
             progressAt = backlog == .none ? now.instant : min(progressAt, now.instant)
-            guard isRunning, isEnabled, label != nil, !isFailing, isIndexFull || regions.spareCount < spareRegions
+            guard isRunning, label != nil, !isFailing, isIndexFull || regions.spareCount < spareRegions
             else { return nil }
             let sparse = isIndexFull || budget.isLow ? nil : regionToCompact
             guard let region = sparse ?? regions.oldest else { return nil }
@@ -447,7 +443,7 @@ public final class DiskLog: @unchecked Sendable {
         locked {
             var result = counters
             result.state =
-                isFailing ? .failing : !isRunning || !isEnabled ? .waiting : hasStopped(now) ? .stalled : .working
+                isFailing ? .failing : !isRunning ? .waiting : hasStopped(now) ? .stalled : .working
             result.sizeBytes = configuration.regionCount * configuration.regionBytes
             result.usedBytes = (regions.rows.count - regions.freeCount - regions.dead.count) * configuration.regionBytes
             (result.liveBytes, result.bufferedBytes) = (regions.liveBytes, queue.pendingBytes)

@@ -1,7 +1,7 @@
 /// What a `DiskLog` holds, and what has happened to it in this process. `StoreStatistics` counts its items.
 public struct DiskStatistics: Hashable, Sendable {
     public enum State: Sendable {
-        /// The tier accepts no items: the cluster is not at version 3 yet, or the process is about to end.
+        /// The tier accepts no items: the process has just begun, or is about to end.
         case waiting
         case working
         /// The tier has made no progress for a second. Writers are no longer throttled, and items are evicted.

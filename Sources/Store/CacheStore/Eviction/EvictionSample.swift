@@ -55,7 +55,7 @@ struct EvictionSample: Sendable {
         keyShare = 1 / Double(max(1, min(entries.count, itemCount)))
     }
 
-    /// Nodes with about as many items sample about the same keys. The first eighth are those whose hints release 0.5 expects.
+    /// Nodes with about as many items sample about the same keys.
     @inline(__always)
     func isSampled(_ hash: UInt64) -> Bool {
         let bits = UInt16(truncatingIfNeeded: hash)

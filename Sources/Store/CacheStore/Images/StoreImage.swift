@@ -52,7 +52,7 @@ public struct ShardImage: Sendable {
     /// For the control of the rule `checkpointsFlushRules`.
     package mutating func removeFlushRules() { flushRules = [] }
 
-    /// The optional fields. Release 0.5 refuses an image that has any, so they need cluster version 5.
+    /// The optional fields.
     private enum Field: UInt8 {
         case flushRules = 1
         case reservations = 2

@@ -26,7 +26,7 @@ final class Applications {
     private var random: Xoshiro256
     /// Since when all processes have had the setting; nil while they have not.
     private var onSince: UInt64?
-    /// The same for the hold-off, which needs a later cluster version.
+    /// The same for the hold-off.
     private var holdOffSince: UInt64?
     /// See `RowHistory.Promises`.
     private var timeHeldUntil: UInt64 = 0
@@ -67,9 +67,7 @@ final class Applications {
     func finish() {
         isRunning = false
         // Until then no stale row counts as a failure. Settings change only while all members are alive.
-        if isOn, onSince == nil, !world.nodes.contains(where: \.isRetired),
-            world.runningMembers.allSatisfy({ $0.control.clusterVersion >= .third })
-        {
+        if isOn, onSince == nil, !world.nodes.contains(where: \.isRetired) {
             world.fail("SETTINGS: cache-aside has not come on at all nodes and gateways")
         }
         let limit = 2 * World.clientPatienceMilliseconds

@@ -58,12 +58,10 @@ package struct AsideLoad: Hashable, Sendable {
         return options
     }
 
-    /// Nil for about half of the seeds. A cluster that starts at an older version has it exactly if it is finalized.
+    /// Nil for about half of the seeds.
     static func drawn(seed: UInt64, for scenario: Scenario) -> AsideLoad? {
         var random = Xoshiro256(seed: seed ^ 0x61_7369_6465)
-        let isDrawn = Bool.random(using: &random)
-        let isFinalized = scenario.steps.contains { if case .finalize = $0 { true } else { false } }
-        guard scenario.program >= .third ? isDrawn : isFinalized else { return nil }
+        guard Bool.random(using: &random) else { return nil }
         var load = AsideLoad()
         load.waitMilliseconds = [0, 100, 250, 250].randomElement(using: &random) ?? 0
         // With a short window, the doubt after a restart ends within the run.

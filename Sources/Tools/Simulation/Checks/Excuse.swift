@@ -22,7 +22,6 @@ package enum Excuse: String, CaseIterable, Sendable {
     case shortTimeout = "error: a timeout was too short for a planned change, or for cache-aside.wait"
 
     case staleInSplit = "stale: both sides of a split were serving"
-    case droppedDelete = "stale: below cluster version 4, a failed delete was dropped and counted"
     case evictedItemReturns = "return: a replica has answered before it heard of the item's eviction"
 }
 

@@ -209,9 +209,6 @@ final class History {
         return counter
     }
 
-    /// The flush was refused as a whole.
-    func voidFlush(_ number: Int) { flushes.removeAll { $0.number == number } }
-
     private func flushes(of key: String) -> [Write] {
         guard flushes.contains(where: { $0.filter != nil }) else { return flushes }
         return storedKey(key).withUnsafeBytes { stored in flushes.filter { $0.filter?.matches(stored) ?? true } }

@@ -1,5 +1,4 @@
 import CacheNode
-import ClusterControl
 import ClusterCore
 
 /// Items that one client deletes in a single pipeline, as `delete_many` does. If it times out and closes, the deletes
@@ -12,8 +11,6 @@ struct DeleteBatch {
     private var numbers = 0..<0
     /// Who has taken the deletes, and when; nil if nobody has.
     private var receiver: (process: Process, time: UInt64)?
-    /// The receiver's count of dropped deletes when it took these; nil if the cluster version lets it keep them.
-    private var droppedBefore: UInt64?
 
     private static func key(_ number: Int) -> String { "d\(number)" }
 
@@ -35,9 +32,6 @@ struct DeleteBatch {
         guard let process = open.filter({ !$0.drainFinished }).randomElement(using: &world.random) else { return }
         world.log("a client sends \(world.batch.numbers.count) deletes to \(process.node.name)")
         world.batch.receiver = (process, world.time)
-        if world.runningMembers.contains(where: { $0.control.clusterVersion < .fourth }) {
-            world.batch.droppedBefore = process.keptDeletes?.statistics.dropped
-        }
         let connection = ApplicationConnection(
             world,
             to: process.node,
@@ -51,7 +45,7 @@ struct DeleteBatch {
         }
     }
 
-    /// Fails if an item is left. Kept deletes need cluster version 4, and end with their process.
+    /// Fails if an item is left. Kept deletes end with their process.
     static func check(in world: World) {
         guard let (process, sentAt) = world.batch.receiver, process.isAlive, world.oneClusterSince < sentAt else {
             return
@@ -63,11 +57,6 @@ struct DeleteBatch {
         } isGood: { number, answer, _ in
             if case .values(let values) = answer, !values.isEmpty { left.append(key(number)) }
             return true
-        }
-        if !left.isEmpty, let before = world.batch.droppedBefore, let dropped = process.keptDeletes?.statistics.dropped,
-            left.count <= dropped - before
-        {
-            return world.history.use(.droppedDelete)
         }
         world.judgeKeptDeletes(
             sentAt: sentAt,

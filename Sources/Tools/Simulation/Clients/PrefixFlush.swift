@@ -43,7 +43,6 @@ package struct PrefixFlush: Hashable, Sendable {
             plane.flush(filter, &turn) { [unowned world] result in
                 world.history.endFlush(write, isDone: result == .done, at: world.time)
                 if result == .done, let ticket { world.applications?.rows.acknowledge(ticket, at: world.time) }
-                if result == .awaitsUpgrade { world.history.voidFlush(write) }
                 // The worker is in use during this call.
                 world.after(0) { [unowned world] in
                     world.log("\(text) ends: \(result)")

@@ -191,7 +191,8 @@ extension ReplicationControl {
             "checkpointKeepsMarks",
             NodeRules(cluster: .without(\.checkpointKeepsMarks)),
             breaks: .nothingStale,
-            in: "nodes=3 program=3 clients=24; saveOnStop; stop n1; awaitEnd n1 20000; run 1000; stop n2; stop n3;"
+            in:
+                "nodes=3 unrepaired=true clients=24; saveOnStop; stop n1; awaitEnd n1 20000; run 1000; stop n2; stop n3;"
                 + " awaitEnd n2 20000; awaitEnd n3 20000; startAll; settle 60000"
         ),
         ReplicationControl(

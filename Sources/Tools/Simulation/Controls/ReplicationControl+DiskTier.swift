@@ -23,7 +23,7 @@ extension ReplicationControl {
             "reportsUnreadableItems",
             NodeRules(.without(\.reportsUnreadableItems)),
             breaks: .nothingReturns,
-            in: "nodes=3 program=3 \(quietDisks); diskRace unreadableGet"
+            in: "nodes=3 unrepaired=true \(quietDisks); diskRace unreadableGet"
         ),
         ReplicationControl(
             "repairsLostItems",
@@ -49,7 +49,7 @@ extension ReplicationControl {
             "replicatesUnreadableRefusals",
             NodeRules(.without(\.replicatesRefusals)),
             breaks: .nothingReturns,
-            in: "nodes=3 program=3 \(quietDisks); diskRace unreadableReplace"
+            in: "nodes=3 unrepaired=true \(quietDisks); diskRace unreadableReplace"
         ),
         ReplicationControl(
             "stubsHaveUniqueHashes",
@@ -79,7 +79,7 @@ extension ReplicationControl {
             "spoilsRecoveredWatermarks",
             NodeRules(.without(\.spoilsRecoveredWatermarks)),
             breaks: .nothingStale,
-            in: "nodes=5 program=3 \(quietDisks); diskRace emptyStartElsewhere"
+            in: "nodes=5 unrepaired=true \(quietDisks); diskRace emptyStartElsewhere"
         ),
         ReplicationControl(
             "emptiesRecoveredSlices",
@@ -93,12 +93,12 @@ extension ReplicationControl {
             breaks: .nothingStale,
             in: "nodes=3 replicas=2 partition=available \(quietDisks); diskRace forkedVersions"
         ),
-        // From cluster version 4 on, the comparison at the start of a stream fetches the items a little later.
+        // The comparison at the start of a stream would fetch the items a little later.
         ReplicationControl(
             "resyncsPartlySavedSlices",
             NodeRules(cluster: .without(\.resyncsPartlySavedSlices)),
             breaks: .nothingLost,
-            in: "nodes=3 program=3 \(smallMemory); saveOnStop; burst 400 8000; stop n2; awaitEnd n2 20000;"
+            in: "nodes=3 unrepaired=true \(smallMemory); saveOnStop; burst 400 8000; stop n2; awaitEnd n2 20000;"
                 + " limitSavedStore n2 30; start n2; settle 60000; checkBursts"
         ),
         ReplicationControl(
@@ -107,12 +107,12 @@ extension ReplicationControl {
             breaks: .nothingLost,
             in: "nodes=1 replicas=0 \(smallMemory) diskBandwidth=2000000; burst 500 8000; checkBursts"
         ),
-        // From cluster version 4 on, the replica would fetch the items again.
+        // A repair would fetch the items again.
         ReplicationControl(
             "replicasWaitForDisk",
             NodeRules(.without(\.replicasWaitForDisk)),
             breaks: .survival,
-            in: "nodes=2 program=3 \(smallMemory) diskAfter=100; diskRace slowReplica"
+            in: "nodes=2 unrepaired=true \(smallMemory) diskAfter=100; diskRace slowReplica"
         ),
         ReplicationControl(
             "limitsDelayReads",

@@ -150,14 +150,14 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 program=1 takesOvertaken=true clients=200 keys=24 seed=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
+                "nodes=4 replicas=1 takesOvertaken=true clients=200 keys=24 seed=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
         ),
         // Overtaken writes are taken, as in `lateWritesRefused`.
         ReplicationControl(
             "earlierLivesUnheard",
             NodeRules(.without(\.ignoresOldGenerations)),
             breaks: .nothingTwice,
-            in: "nodes=3 replicas=1 program=1 takesOvertaken=true clients=40; partition n1 | n2 n3; run 2500"
+            in: "nodes=3 replicas=1 takesOvertaken=true clients=40; partition n1 | n2 n3; run 2500"
         ),
         ReplicationControl(
             "deletesReachCopies",
@@ -165,27 +165,27 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; crash n1; run 1500"
         ),
-        // These two run at cluster version 1, where nodes do not tell each other what they evict.
+        // Reports of evictions would hide the absence of these two.
         ReplicationControl(
             "absentDeletesReachCopies",
             NodeRules(.without(\.replicatesAbsentDeletes)),
             breaks: .nothingStale,
             in:
-                "nodes=3 replicas=1 program=1 clients=24 keys=200 values=32000 memory=1500000 lag=50 seed=11; run 500; crash n1; run 1000"
+                "nodes=3 replicas=1 evictsAlone=true unrepaired=true clients=24 keys=200 values=32000 memory=1500000 lag=50 seed=11; run 500; crash n1; run 1000"
         ),
         ReplicationControl(
             "replicatesRefusals",
             NodeRules(.without(\.replicatesRefusals)),
             breaks: .nothingReturns,
             in:
-                "nodes=3 replicas=1 program=1 clients=60 keys=1000 varied=true values=8000 memory=1500000 seed=6; crash n1; run 1500"
+                "nodes=3 replicas=1 evictsAlone=true unrepaired=true clients=60 keys=1000 varied=true values=8000 memory=1500000 seed=6; crash n1; run 1500"
         ),
         ReplicationControl(
             "resyncRepeatsEvictions",
             NodeRules(.without(\.resyncRepeatsEvictions)),
             breaks: .equalReplicas,
             in:
-                "nodes=3 replicas=1 program=3 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; stopWrites; resume n1; settle 60000; compareSurplus n1"
+                "nodes=3 replicas=1 unrepaired=true clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; stopWrites; resume n1; settle 60000; compareSurplus n1"
         ),
         ReplicationControl(
             "comparesDigests",
@@ -207,21 +207,21 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.streamsDuringResync)),
             breaks: .nothingStale,
             in:
-                "nodes=3 replicas=1 program=3 clients=40 snapshots=64 seed=6; late 20; addNode; run 1500; crash n1; run 1500"
+                "nodes=3 replicas=1 unrepaired=true clients=40 snapshots=64 seed=6; late 20; addNode; run 1500; crash n1; run 1500"
         ),
         ReplicationControl(
             "answersOfCopiesCount",
             NodeRules(.without(\.countsReplicaReplies)),
             breaks: .nothingStale,
-            // The race is rare. At an old cluster version, changes of the newest formats do not move it.
+            // The race is rare.
             in:
-                "nodes=3 replicas=1 program=2 clients=100 snapshots=64 seed=216; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 unrepaired=true clients=100 snapshots=64 seed=216; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",
             NodeRules(.without(\.awaitsReadPermits)),
             breaks: .nothingStale,
-            in: "nodes=3 program=4 reads=nearest clients=400 pauses=150 keys=1000; partition n1 | n2 n3; run 500"
+            in: "nodes=3 permit=250 reads=nearest clients=400 pauses=150 keys=1000; partition n1 | n2 n3; run 500"
         ),
         ReplicationControl(
             "copiesShowSettled",
@@ -288,7 +288,7 @@ package struct ReplicationControl: Sendable {
             "changedKeysAreComplete",
             NodeRules(.without(\.repairsFromCompleteList)),
             breaks: .nothingStale,
-            in: "nodes=3 replicas=1 program=3 clients=40 snapshots=64; pause n1; run 2000; resume n1; run 1500"
+            in: "nodes=3 replicas=1 unrepaired=true clients=40 snapshots=64; pause n1; run 2000; resume n1; run 1500"
         ),
         ReplicationControl(
             "resyncsWithinWindow",

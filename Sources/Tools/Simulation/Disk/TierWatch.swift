@@ -11,9 +11,8 @@ struct TierWatch {
     var evictions: [(hash: UInt64, time: UInt64, isLost: Bool, hadCopy: Bool)] = []
     var sizeRefusals: UInt64 = 0
     var writtenBytes: UInt64 = 0
-    /// Whether the tier was waiting for cluster version 3, or its file was crowded.
+    /// Whether its file was crowded.
     var hadNoRoom = true
-    var hasSeenThirdVersion = false
     var hasHadHit = false
     /// What its replication thread has received.
     var fetchedBytes = 0
@@ -43,10 +42,10 @@ extension World {
         }
     }
 
-    /// Whether another in-sync node has the item, and the cluster version lets the process fetch it.
+    /// Whether another in-sync node has the item, and the process should fetch it.
     private func hasHealthyCopy(of hash: UInt64, for process: Process) -> Bool {
         let slice = Slice.index(of: hash)
-        return process.control.clusterVersion >= .fourth
+        return !options.isUnrepaired
             && runningMembers.contains { other in
                 other !== process && process.control.isInSync(other.control.topology.ownNodeGeneration, in: slice)
                     && other.shards.withShard(other.shards.index(of: slice)) { shard in
@@ -68,15 +67,10 @@ extension World {
         let before = process.tierWatch
         var watch = before
         watch.evictions = []
-        watch.hadNoRoom =
-            load.isCrowded(statistics) || (statistics.state == .waiting && process.control.clusterVersion < .third)
+        watch.hadNoRoom = load.isCrowded(statistics)
         (watch.sizeRefusals, watch.writtenBytes) = (statistics.sizeRefusals, statistics.writtenBytes)
-        if process.control.clusterVersion >= .third { watch.hasSeenThirdVersion = true }
         if !watch.hasHadHit { watch.hasHadHit = process.shards.storeStatistics().diskHits > 0 }
         process.tierWatch = watch
-        if statistics.demotedBytes > 0, !watch.hasSeenThirdVersion {
-            fail("VERSION: \(process.node.name) has moved items to its disk before cluster version 3")
-        }
         if load.isCrowded(statistics), statistics.fullRefusals > 0 { disk.hasOverflowed = true }
         guard !before.evictions.isEmpty else { return }
         let isFull = watch.hadNoRoom || before.hadNoRoom || watch.sizeRefusals > before.sizeRefusals
@@ -114,9 +108,7 @@ extension World {
     /// Lets the clients go on until a read has been served from a disk. Fails if none is.
     func awaitTierUse() {
         func isUsed() -> Bool { diskReadCount > 0 && processes.contains(where: \.tierWatch.hasHadHit) }
-        guard !clients.isEmpty, !isUsed(), runningMembers.contains(where: { $0.disk != nil }),
-            runningMembers.allSatisfy({ $0.control.clusterVersion >= .third })
-        else { return }
+        guard !clients.isEmpty, !isUsed(), runningMembers.contains(where: { $0.disk != nil }) else { return }
         if options.load.disk?.demotesAfterMilliseconds == nil {
             // After joins, or with fewer replicas, the clients' items may fit into the memory.
             burst(count: runningMembers.count * options.load.memoryBytes / 8000, valueBytes: 8000)

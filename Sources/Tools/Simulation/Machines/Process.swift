@@ -321,7 +321,7 @@ final class SimulatedNode {
         name = host
         endpoint = Endpoint(.v4(0x0a00_0001 + UInt32(index)), port: 11_311)
         clock = MachineClock(skewMillisecondsMax: options.skewMilliseconds, using: &random)
-        program = options.program.requiredOfMembers
+        program = options.program
         replicas = options.replicas
         partition = options.partition
     }

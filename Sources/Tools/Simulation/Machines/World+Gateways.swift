@@ -77,6 +77,7 @@ extension World {
                 own: record,
                 seeds: [],
                 remembered: [],
+                storedVersion: .newest,
                 now: now,
                 randomSeed: 1
             )

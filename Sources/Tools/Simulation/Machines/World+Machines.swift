@@ -36,9 +36,11 @@ extension World {
         replication.partition = node.partition
         replication.fenceDelayMilliseconds = node.fenceDelayMilliseconds
         replication.reads = options.reads
-        // The permits of release 0.5.
-        if node.program < .fifth { replication.readMilliseconds = 250 }
+        if let permit = options.permitMilliseconds { replication.readMilliseconds = permit }
         replication.rules = options.rules.replication
+        if options.isUnrepaired {
+            (replication.rules.comparesDigests, replication.rules.repairsLostItems) = (false, false)
+        }
         replication.clusterRules = options.rules.cluster
         // The clients write most keys every second.
         (replication.grantQuietMilliseconds, replication.grantsMax) = (10, 512)
@@ -59,7 +61,6 @@ extension World {
         configuration.changeable = changeableSettings(of: node)
         configuration.newestVersion = node.program
         configuration.hasDiskTier = node.disk != nil
-        if node.program < .newest { configuration.bootstrapVersionMax = options.program }
         configuration.rules = options.rules.cluster
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices
@@ -71,7 +72,7 @@ extension World {
         if let timeout = options.load.writeTimeoutMilliseconds { dataPlane.writeMilliseconds = timeout }
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
-        if options.load.hasNodeLocalReads, node.program >= .fifth {
+        if options.load.hasNodeLocalReads {
             dataPlane.near.memoryBytes = NearRaceScript.memoryBytes
             dataPlane.near.localAfterMilliseconds = index == 0 ? 50 : 0
             if index == 0 { dataPlane.near.valueBytesMin = 0 }
@@ -100,7 +101,7 @@ extension World {
             remembered: node.directory.peers,
             stored: node.directory.logDisk.log,
             memory: node.directory.memory,
-            version: node.directory.version,
+            storedVersion: node.directory.version,
             now: node.instant(at: time),
             randomSeed: random.next()
         )

@@ -23,8 +23,7 @@ extension World {
 
     /// The peer protocol versions that a process offers in its hellos.
     func protocolVersions(_ process: Process) -> ClosedRange<UInt16> {
-        min(process.control.clusterVersion.requiredOfMembers, process.program)
-            .peerProtocol...process.program.peerProtocol
+        min(process.control.clusterVersion, process.program).peerProtocol...process.program.peerProtocol
     }
 
     /// Whether two processes can open a connection for gossip, whose hellos are not simulated.

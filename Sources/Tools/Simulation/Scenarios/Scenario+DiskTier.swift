@@ -76,13 +76,13 @@ extension Scenario {
                 + saved([1]) + [.copyDisk(from: 2, to: 1), .start(1), settled, .crash(2), .run(1500)]
         ),
         onDisk(
-            "the disk tier waits for an upgrade",
+            "the disk tier goes through an upgrade",
             (0..<3).flatMap { [Step.crash($0), .install($0, .newest), .start($0), settled] }
                 + [
                     .run(500), .finalize(at: 0), .awaitVersion(.newest, 5000), .run(500), .crash(1), .run(100),
                     .start(1),
                 ]
-        ) { $0.program = .second },
+        ) { $0.program = .oldest },
         // Each of 16 workers has these buffers by default. They hold about 450 waiting reads.
         onDisk(
             "multi-gets of items on disk through a gateway",

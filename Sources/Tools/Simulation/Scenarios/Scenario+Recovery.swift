@@ -283,9 +283,9 @@ extension Scenario {
         Scenario(
             "upgrade, rollback, upgrade and finalization",
             nodes: 3,
-            with: { $0.program = .first },
+            with: { $0.program = .oldest },
             steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
-            [.awaitVersion(.first, 0)] + rolled([0, 1, 2], to: .fifth),
+            [.awaitVersion(.oldest, 0)] + rolled([0, 1, 2], to: .oldest),
             rolled([0, 1, 2], to: .newest),
             [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .run(1000), .endStrict]
         ),
@@ -293,26 +293,26 @@ extension Scenario {
             "a held upgrade finalizes when it is resumed",
             nodes: 3,
             with: {
-                $0.program = .fifth
+                $0.program = .oldest
                 $0.finalizeDelayMilliseconds = 1000
             },
             steps: [.beginStrict] + rolled([0], to: .newest),
             [.holdUpgrade(at: 0)] + rolled([1, 2], to: .newest),
-            [.run(3000), .awaitVersion(.fifth, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
+            [.run(3000), .awaitVersion(.oldest, 0), .resumeUpgrade(at: 2), .awaitVersion(.newest, 5000), .endStrict]
         ),
         Scenario(
-            "settings change while an upgrade from version 2 is pending",
+            "settings change while an upgrade is pending",
             nodes: 3,
-            with: { $0.program = .second },
+            with: { $0.program = .oldest },
             steps: [.beginStrict] + rolled([0, 1, 2], to: .newest),
-            [.setReplicas(2, [0, 1, 2]), .awaitReplicas(2, 5000), .run(200), settled, .awaitVersion(.second, 0)],
-            rolled([0], to: .fifth) + rolled([0], to: .newest),
+            [.setReplicas(2, [0, 1, 2]), .awaitReplicas(2, 5000), .run(200), settled, .awaitVersion(.oldest, 0)],
+            rolled([0], to: .oldest) + rolled([0], to: .newest),
             [.run(500), .finalize(at: 1), .awaitVersion(.newest, 5000), .awaitReplicas(2, 0), .endStrict]
         ),
         Scenario(
             "the old program is refused after finalization",
             nodes: 3,
-            steps: [.crash(2), .install(2, .fifth), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
+            steps: [.crash(2), .install(2, .oldest), .start(2), .awaitEnd(2, 0), .wipe(2), .start(2), .run(3000)],
             [.expectNoLease(2), .crash(2), .install(2, .newest), .start(2), served]
         ),
         Scenario(

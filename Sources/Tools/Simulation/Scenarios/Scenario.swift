@@ -229,6 +229,11 @@ package struct Scenario: Sendable {
     package var program = ClusterVersion.newest
     /// Switches `refusesOvertakenWrites` off, for the controls of rules whose absence it would hide.
     var takesOvertakenWrites = false
+    /// The same for `sharesEvictions`.
+    var evictsAlone = false
+    /// See `WorldOptions`.
+    var isUnrepaired = false
+    var permitMilliseconds: UInt64?
     package var finalizeDelayMilliseconds: UInt64?
     /// Nil: that of `WorldOptions`.
     package var rereplicationDelayMilliseconds: UInt64?
@@ -320,6 +325,8 @@ extension Scenario {
         options.racers = racers
         options.rules = rules
         if takesOvertakenWrites { options.rules.replication.refusesOvertakenWrites = false }
+        if evictsAlone { options.rules.replication.sharesEvictions = false }
+        (options.isUnrepaired, options.permitMilliseconds) = (isUnrepaired, permitMilliseconds)
         options.load = load
         options.isLogging = isLogging
         options.samplesPerKind = samplesPerKind

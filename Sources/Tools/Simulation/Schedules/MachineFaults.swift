@@ -20,7 +20,7 @@ struct MachineFaults {
     private var isFinalized: Bool
     /// Dead members that nobody has forgotten make a lost log need `henge form`.
     private var hasRetired = false
-    private let firstProgram: ClusterVersion
+    private let startsOld: Bool
     private let hasOneSeed: Bool
 
     /// `isPlain`: the cluster starts with the usual seeds and the newest program.
@@ -28,17 +28,15 @@ struct MachineFaults {
         random = Xoshiro256(seed: seed ^ 0x6d61_6368_696e_6573)
         members = Array(0..<nodes)
         machineCount = nodes
-        let startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
+        startsOld = !isPlain && Int.random(in: 0..<5, using: &random) == 0
         hasOneSeed = !isPlain && Int.random(in: 0..<5, using: &random) == 0
-        // The previous release's cluster is finalized, or still at an earlier version.
-        firstProgram = startsOld ? ClusterVersion(min(5, 1 + UInt16(seed % 7))) : .newest
         outdated = startsOld ? Set(0..<nodes) : []
         mayRollBack = startsOld
         isFinalized = !startsOld
     }
 
     func apply(to scenario: inout Scenario) {
-        scenario.program = firstProgram
+        if startsOld { scenario.program = .oldest }
         if hasOneSeed { scenario.seedCount = 1 }
     }
 
@@ -203,7 +201,7 @@ struct MachineFaults {
     private mutating func changePrograms() -> Steps {
         let victim = member()
         if outdated.contains(victim) ? flip() : mayRollBack && flip() {
-            return install(outdated.contains(victim) ? .newest : firstProgram.requiredOfMembers, on: victim)
+            return install(outdated.contains(victim) ? .newest : .oldest, on: victim)
         }
         var steps = Self.calm
         for index in outdated.sorted() { steps += install(.newest, on: index) + [Self.settle] }

@@ -20,6 +20,7 @@ package struct Schedule: Sendable {
         case sweep, localReads, nodeLocalReads
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
+        case evictsAlone, unrepaired, permit
     }
 
     package var scenario: Scenario
@@ -64,6 +65,9 @@ package struct Schedule: Sendable {
         if scenario.hasOrderedIDs { options.append("orderedIDs=true") }
         if scenario.program != .newest { options.append("program=\(scenario.program)") }
         if scenario.takesOvertakenWrites { options.append("takesOvertaken=true") }
+        if scenario.evictsAlone { options.append("evictsAlone=true") }
+        if scenario.isUnrepaired { options.append("unrepaired=true") }
+        if let permit = scenario.permitMilliseconds { options.append("permit=\(permit)") }
         if let delay = scenario.finalizeDelayMilliseconds { options.append("finalizeDelay=\(delay)") }
         if let delay = scenario.rereplicationDelayMilliseconds { options.append("fillDelay=\(delay)") }
         if scenario.partition != .safe { options.append("partition=\(scenario.partition)") }
@@ -180,8 +184,13 @@ package struct Schedule: Sendable {
         case .workers: scenario.workers = try count(1...16)
         case .seeds: scenario.seedCount = try count(1...64)
         case .orderedIDs: scenario.hasOrderedIDs = try flag()
-        case .program: scenario.program = ClusterVersion(UInt16(try count(1...Int(ClusterVersion.newest.number))))
+        case .program:
+            let range = Int(ClusterVersion.oldest.number)...Int(ClusterVersion.newest.number)
+            scenario.program = ClusterVersion(UInt16(try count(range)))
         case .takesOvertaken: scenario.takesOvertakenWrites = try flag()
+        case .evictsAlone: scenario.evictsAlone = try flag()
+        case .unrepaired: scenario.isUnrepaired = try flag()
+        case .permit: scenario.permitMilliseconds = UInt64(try count(1...1000))
         case .finalizeDelay: scenario.finalizeDelayMilliseconds = UInt64(try count(0...1_000_000))
         case .fillDelay: scenario.rereplicationDelayMilliseconds = try milliseconds(0...86_400_000)
         case .zones: scenario.zones = try count(0...64)
@@ -309,8 +318,8 @@ struct Words {
         return number
     }
 
-    mutating func version(from oldest: ClusterVersion = .first) throws(ScheduleError) -> ClusterVersion {
-        let range = Int64(oldest.number)...Int64(ClusterVersion.newest.number)
+    mutating func version() throws(ScheduleError) -> ClusterVersion {
+        let range = Int64(ClusterVersion.oldest.number)...Int64(ClusterVersion.newest.number)
         return ClusterVersion(UInt16(try number("a cluster version", in: range)))
     }
 

@@ -259,7 +259,7 @@ extension Scenario.Step {
         case .slewClock:
             let limit = MachineClock.slewThousandthsMax
             self = .slewClock(try words.node(), try words.number("a number of thousandths", in: -limit...limit))
-        case .install: self = .install(try words.node(), try words.version(from: .oldestMember))
+        case .install: self = .install(try words.node(), try words.version())
         case .setReplicas: self = .setReplicas(try words.replicas(), try words.nodes())
         case .setPartition: self = .setPartition(try words.policy(), try words.nodes())
         case .setFenceDelay:

@@ -144,7 +144,7 @@ struct RefillGuard: ~Copyable {
         _ turn: inout Turn
     ) -> Bool {
         guard let prefix = prefixes.index(of: key.bytes) else {
-            // The coordinator has other settings for the moment, or is a gateway of release 0.5, which knows no sessions.
+            // The coordinator has other settings for the moment.
             return !frame.cacheAside.isWrite || prefixes.sessions.matches(key.bytes) || Self.stop(&operation, rules)
         }
         let now = turn.context.monotonicMilliseconds

@@ -18,7 +18,7 @@ enum ShardCheckpoint {
             buffer.appendInteger(slice.state.keeper.emptyEpoch)
         }
         core.requests.appendCheckpoint(to: &buffer, now: context.now.instant)
-        if core.capabilities.passesRecentWrites, core.configuration.rules.checkpointsRecentWrites {
+        if core.configuration.rules.checkpointsRecentWrites {
             buffer.appendInteger(RequestMemory.checkpointEnd)
             for slice in core.slices where core.serves(slice) {
                 buffer.appendInteger(UInt16(slice))

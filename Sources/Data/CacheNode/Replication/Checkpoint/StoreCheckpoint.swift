@@ -65,7 +65,6 @@ package struct StoreCheckpoint: Sendable {
         image.append(to: &buffer)
         buffer.appendInteger(UInt32(parts.count))
         for part in parts { buffer.appendBlock { $0.append(part) } }
-        // Release 0.4 ignores these.
         for count in unsavedCounts { buffer.appendInteger(count) }
     }
 

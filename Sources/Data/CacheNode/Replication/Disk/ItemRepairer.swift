@@ -3,7 +3,7 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-// The repair of items that a disk has lost, from cluster version 4 on.
+// The repair of items that a disk has lost.
 //
 // Problem. An eviction would spread to the healthy replicas. Dropping the item silently is no better: `add` would grant a
 // lock that is held, and the next inventory would delete the other copies.
@@ -109,7 +109,7 @@ struct ItemRepairer {
 
     /// The replicas that stop or are quarantined, and may still supply the item. They have no stream, but keep their items.
     private func streamlessSources(of item: LostItem, _ core: borrowing ShardCore, now: Instant) -> [PeerNumber] {
-        guard core.capabilities.repairsWithoutStream, let branch else { return [] }
+        guard core.configuration.rules.repairsLostItems, let branch else { return [] }
         let repair = repairs[item]
         if let repair, repair.requests[branch] ?? 0 >= Self.attemptsWithoutStream, repair.dueAt <= now { return [] }
         let (peers, placement) = (core.peers, core.placement)

@@ -3,7 +3,7 @@ import ClusterCore
 import PeerProtocol
 import SliceTable
 
-// Shared evictions, from cluster version 2 on.
+// Shared evictions.
 //
 // A node's store holds primaries and replicas together and evicts by itself, so the nodes of a slice would drift apart,
 // and each handoff would lose the items that only the old primary had. They therefore report their evictions to each
@@ -23,10 +23,6 @@ struct SharedEvictions {
     var hasMissingItems: Bool { !missing.isEmpty }
 
     mutating func follow(_ placement: DesiredPlacement) { missing.keepSlices(where: placement.isOwner) }
-
-    mutating func adopt(_ capabilities: ShardCapabilities) {
-        if !capabilities.pullsResyncs { missing = MissingItems() }
-    }
 
     /// A primary has no node to fetch its missing items from.
     mutating func beginService(_ slice: ShardSlice) { _ = missing.take(slice.number) }

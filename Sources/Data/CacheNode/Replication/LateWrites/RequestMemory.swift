@@ -13,7 +13,7 @@ struct RequestMemory: Sendable {
     /// How long outcomes are kept. No request is retried for this long.
     static let keptMilliseconds: UInt64 = 10_000
 
-    /// Stands in place of a slice's number if more follows in a checkpoint. Release 0.3 does not read it.
+    /// Stands in place of a slice's number if more follows in a checkpoint.
     static let checkpointEnd = UInt16.max
 
     struct Entry: Sendable {

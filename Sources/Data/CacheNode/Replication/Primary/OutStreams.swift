@@ -5,14 +5,12 @@ import SliceTable
 
 /// A primary's stream to one replica, which may not be in sync yet.
 ///
-///     offered ─▶ copying or pulled ─▶ finishing ─▶ following
-///        └────────── equal watermarks ─────────────────┘
+///     offered ─▶ pulled ─▶ finishing ─▶ following
+///        └─────── equal watermarks ─────────┘
 struct OutStream {
     enum State {
         /// Nothing is sent until the replica has responded to the offer.
         case offered(StreamWatermark, since: Instant)
-        /// The primary pushes the content, at cluster version 1.
-        case copying(ResyncSender)
         /// The replica asks for the content part by part.
         case pulled
         /// All content is sent.
@@ -48,8 +46,6 @@ struct OutStreams {
     enum Progress {
         /// Its position counts, if it has one.
         case acknowledged
-        /// The same, and the replica is ready for the next batch of its resync.
-        case needsBatch
         /// The same, and the replica has all content, so `follow` is to be called.
         case completes
         /// It accepts an offer, but the slice was written to since. The stream has to be offered again.
@@ -115,25 +111,13 @@ struct OutStreams {
 
     // MARK: - Progress
 
-    /// Starts to push the content on a stream whose offer was accepted.
-    mutating func beginResync(_ resync: ResyncSender, at index: Int) {
-        precondition(!all[index].isFlowing, "stream \(all[index].id) has begun already")
-        all[index].state = .copying(resync)
-    }
-
-    /// Stores the progress of a pushed resync.
-    mutating func continueResync(_ resync: ResyncSender, at index: Int) {
-        guard case .copying = all[index].state else { preconditionFailure("\(all[index]) pushes no content") }
-        all[index].state = .copying(resync)
-    }
-
-    /// A replica has asked for a part, which starts its stream. Returns false if the resync is over or not pulled.
+    /// A replica has asked for a part, which starts its stream. Returns false if the resync is over.
     mutating func acceptPull(at index: Int) -> Bool {
         switch all[index].state {
         case .offered, .pulled:
             all[index].state = .pulled
             return true
-        case .copying, .finishing, .following: return false
+        case .finishing, .following: return false
         }
     }
 
@@ -142,7 +126,7 @@ struct OutStreams {
     /// Records that the whole content has been sent.
     mutating func finishResync(at index: Int) {
         switch all[index].state {
-        case .copying, .pulled: all[index].state = .finishing
+        case .pulled: all[index].state = .finishing
         case .offered, .finishing, .following: preconditionFailure("\(all[index]) sends no content")
         }
     }
@@ -151,7 +135,7 @@ struct OutStreams {
     mutating func follow(at index: Int) {
         switch all[index].state {
         case .offered, .finishing: all[index].state = .following
-        case .copying, .pulled, .following: preconditionFailure("\(all[index]) awaits no first position")
+        case .pulled, .following: preconditionFailure("\(all[index]) awaits no first position")
         }
     }
 
@@ -165,7 +149,6 @@ struct OutStreams {
         switch all[index].state {
         case .offered(let offered, _):
             if acknowledgement.position != nil { return offered == watermark() ? .completes : .outdated }
-        case .copying(let resync): if resync.isReady(acknowledged: acknowledgement.sequence) { return .needsBatch }
         case .finishing: if acknowledgement.position != nil { return .completes }
         case .pulled, .following: break
         }
@@ -218,7 +201,7 @@ struct OutStreams {
         }
     }
 
-    /// Puts one entry that is no write into one stream. Returns its number.
+    /// Puts one entry that is no write into one stream.
     mutating func send(
         _ slice: Int,
         at index: Int,
@@ -226,7 +209,7 @@ struct OutStreams {
         kind: EntryFrame.Kind,
         _ turn: inout Turn,
         _ write: (inout ByteBuffer) -> Void
-    ) -> UInt64 {
+    ) {
         let stream = all[index]
         precondition(stream.isFlowing, "an entry of the kind \(kind) on stream \(stream.id), which is only offered")
         all[index].next += 1
@@ -243,6 +226,5 @@ struct OutStreams {
             write(&$0)
             Frame.end(start, in: &$0)
         }
-        return stream.next
     }
 }

@@ -196,8 +196,7 @@ struct PrimarySide: ~Copyable {
         if let gateway {
             let replica = core.peers[slot: answerer - 1]
             let isReached = frame.replicaTag == replica.tag && !replica.isStopping
-            return isReached && core.capabilities.replicasRespondToGateways
-                ? Requester(.gateway(gateway), id: write.origin.id) : nil
+            return isReached ? Requester(.gateway(gateway), id: write.origin.id) : nil
         }
         guard let slot = core.peers.slot(of: write.coordinator), case let member = core.peers[slot: slot],
             member.number == write.coordinator
@@ -223,7 +222,7 @@ struct PrimarySide: ~Copyable {
             let isCongested = slice.state.streams.all.contains {
                 $0.isFlowing && turn.isCongested($0.peer, limit: limit)
             }
-            guard core.capabilities.flushesByPrefix, !isCongested else { return false }
+            if isCongested { return false }
         }
         turn.useLease()
         if flush.exptime == 0, flush.tenant == nil, flush.filter?.sparesOnlySessions ?? true {
@@ -377,7 +376,7 @@ struct PrimarySide: ~Copyable {
     ) -> Bool {
         guard let position = acknowledgement.position else { return false }
         let (isFirst, replica) = (slice.acknowledge(position, on: index), slice.state.streams.all[index].replica)
-        if isFirst, core.capabilities.hasSharedEvictions, !slice.view.row.inSync.contains(replica) {
+        if isFirst, !slice.view.row.inSync.contains(replica) {
             let peer = slice.state.streams.all[index].peer
             if core.configuration.rules.repeatsAccessHints {
                 features.hints.repeatHints(of: slice.number, to: peer, &core, &turn)
@@ -467,7 +466,7 @@ struct PrimarySide: ~Copyable {
         core.peers.noteStream(to: peer)
         core.commit(change)
         let row = core.store.row(slice.number).pointee
-        let size = core.capabilities.pullsResyncs ? SliceSize(items: row.count, bytes: row.bytes) : nil
+        let size = SliceSize(items: row.count, bytes: row.bytes)
         turn.send(to: .peer(peer)) {
             SliceMessage.offer(
                 slice: slice.number,
@@ -510,7 +509,7 @@ struct PrimarySide: ~Copyable {
         precondition(slice.answers.isEmpty, "slice \(slice.number) is handed off with \(slice.answers.count) replies")
         if let stream = slice.state.streams.flowing(to: nextPrimary) {
             let versions = core.store.versions(of: slice.number)
-            let hasRecentWrites = core.capabilities.passesRecentWrites && core.configuration.rules.handsOffRecentWrites
+            let hasRecentWrites = core.configuration.rules.handsOffRecentWrites
             slice.send(.handOff, on: stream, &turn) { buffer in
                 buffer.appendInteger(epoch)
                 versions.append(to: &buffer)
@@ -563,8 +562,7 @@ struct PrimarySide: ~Copyable {
 
     /// Returns the slices that may have waited until the replica knows of its removal.
     mutating func noteReader(_ replica: NodeSlot, _ request: ReadRequest) -> [Int] {
-        // A node of release 0.5 may report an index at which its slot is another generation's.
-        readers.note(replica, appliedIndex: request.appliedIndex, isRemembered: request.milliseconds != nil)
+        readers.note(replica, appliedIndex: request.appliedIndex)
     }
 
     /// Records the replicas that a new view removes from the slice, because they may still have read permits.
@@ -591,13 +589,5 @@ struct PrimarySide: ~Copyable {
 
     mutating func expireReaders(now: Instant) { if !readers.isEmpty { readers.advance(to: now) } }
 
-    mutating func forgetReaders(_ core: borrowing ShardCore) {
-        readers = ReaderWatch(core.configuration)
-        limitPermits(core)
-    }
-
-    mutating func limitPermits(_ core: borrowing ShardCore) {
-        let (own, longest) = (core.configuration.readMilliseconds, core.configuration.readMillisecondsMax)
-        readers.limitPermits(toMilliseconds: own, longest: core.capabilities.hasShortPermits ? nil : longest)
-    }
+    mutating func forgetReaders(_ core: borrowing ShardCore) { readers = ReaderWatch(core.configuration) }
 }

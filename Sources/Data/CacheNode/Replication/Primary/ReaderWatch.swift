@@ -19,7 +19,7 @@ struct ReaderWatch: Sendable {
     /// How long after a replica was removed its primary may still have permitted it reads: no longer than its lease.
     private let memoryMilliseconds: UInt64
     /// The longest that a permit lasts by this node's clock.
-    private var permitMilliseconds: UInt64
+    private let permitMilliseconds: UInt64
     /// When the read permit expires that this node has granted to each slot.
     private var permits: [NodeSlot: Instant] = [:]
     /// The removed replicas by slice, without empty lists. A fenced node can leave thousands at once.
@@ -31,16 +31,11 @@ struct ReaderWatch: Sendable {
     private var others: Set<NodeSlot> = []
 
     init(_ configuration: ReplicationConfiguration) {
-        permitMilliseconds = configuration.readMillisecondsMax
-        memoryMilliseconds = configuration.leaseMilliseconds + permitMilliseconds
+        permitMilliseconds = Self.counted(configuration.readMilliseconds)
+        memoryMilliseconds = ClockRates.atMost(configuration.leaseMilliseconds) + permitMilliseconds
     }
 
     var isEmpty: Bool { losses.isEmpty }
-
-    /// - Parameter longest: nil if every member asks for permits of that length.
-    mutating func limitPermits(toMilliseconds asked: UInt64, longest: UInt64?) {
-        permitMilliseconds = longest ?? Self.counted(asked)
-    }
 
     /// The replica's reading of its clock may be a kernel tick old.
     private static func counted(_ asked: UInt64) -> UInt64 { ClockRates.atMost(asked + ClockRates.tickMilliseconds) }
@@ -61,9 +56,9 @@ struct ReaderWatch: Sendable {
     ///   - appliedIndex: how far the replica has applied the log.
     ///   - milliseconds: see `ReadRequest`.
     /// - Returns: false if the replica may have missed its own removal or a change of primary.
-    mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, milliseconds: UInt16?, now: Instant) -> Bool {
+    mutating func permit(_ replica: NodeSlot, appliedIndex: UInt64, milliseconds: UInt16, now: Instant) -> Bool {
         guard appliedIndex >= changedIndex else { return false }
-        let counted = milliseconds.map { Self.counted(UInt64($0)) } ?? .max
+        let counted = Self.counted(UInt64(milliseconds))
         permits[replica] = max(permits[replica] ?? now, now.advanced(byMilliseconds: min(counted, permitMilliseconds)))
         return true
     }
@@ -90,12 +85,12 @@ struct ReaderWatch: Sendable {
         }
     }
 
-    /// A replica has applied the log up to an index, so it knows of its removals until then.
+    /// A replica has applied the log up to an index, so it knows of its removals until then. That also counts for
+    /// removals that this node has yet to apply.
     ///
-    /// - Parameter isRemembered: it also counts for removals that this node has yet to apply.
     /// - Returns: slices that may have waited for it.
-    mutating func note(_ replica: NodeSlot, appliedIndex: UInt64, isRemembered: Bool) -> [Int] {
-        if isRemembered { appliedIndexes[replica] = max(appliedIndexes[replica] ?? 0, appliedIndex) }
+    mutating func note(_ replica: NodeSlot, appliedIndex: UInt64) -> [Int] {
+        appliedIndexes[replica] = max(appliedIndexes[replica] ?? 0, appliedIndex)
         return remove { $0.replica == replica && $0.index <= appliedIndex }.sorted()
     }
 

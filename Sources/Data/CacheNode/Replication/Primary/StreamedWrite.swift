@@ -29,10 +29,9 @@ struct StreamedWrite {
         }
         core.changes.record(hash, at: slice.watermark, &slice.changes)
         // A replica acknowledges it to the `requester`, or shows it during a failover, before this node hears of that.
-        let isAnsweredByReplica = requester != nil || core.capabilities.mayReplicasShowWrites
         slice.countWrite(
             EntryFrame.digest(hash: hash, version: version),
-            isAnsweredByReplica: isAnsweredByReplica && core.configuration.rules.countsReplicaReplies
+            isAnsweredByReplica: core.configuration.rules.countsReplicaReplies
         )
         return slice.state.awaitsReaders || slice.acknowledgedPosition < slice.watermark.position
     }

@@ -8,14 +8,14 @@ struct InStream {
     let id: UInt64
     /// The number of the last entry that was applied. It rises by one with each.
     private(set) var applied: UInt64 = 0
-    /// Nil once this node has all that the primary had when the stream began. It never returns from nil.
-    private(set) var resync: ResyncReceiver?
+    /// Nil once this node has all that the primary had when the stream began. A finished resync never restarts.
+    private(set) var resync: PullProgress?
     /// The comparison that follows the resync. Nil if there is none, or once it is over.
     var comparison: SliceComparison?
     /// Entries that cannot be applied yet. All have numbers above `applied`.
     var early = ReorderBuffer.Queue()
 
-    init(peer: PeerNumber, id: UInt64, resync: ResyncReceiver? = nil) {
+    init(peer: PeerNumber, id: UInt64, resync: PullProgress? = nil) {
         (self.peer, self.id, self.resync) = (peer, id, resync)
     }
 
@@ -25,12 +25,8 @@ struct InStream {
         applied = sequence
     }
 
-    /// Changes the resync's progress, unless it is over.
-    @inline(__always)
-    mutating func updateResync(_ body: (inout ResyncReceiver) -> Void) {
-        // The condition proves the unwrapping safe. A binding would copy the receiver's sets.
-        if resync != nil { body(&resync!) }
-    }
+    /// Records a part of the resync, unless that is over.
+    mutating func advanceResync(past part: ResyncPart) { resync?.advance(part.method, to: part.next) }
 
     /// Ends the resync. The slice's roles derive from that, so it needs a `StateChange`.
     mutating func finishResync() {
@@ -45,6 +41,5 @@ struct StreamOffer {
     let epoch: UInt32
     let stream: UInt64
     let watermark: StreamWatermark
-    /// Nil at cluster version 1, where the primary pushes the content.
-    let size: SliceSize?
+    let size: SliceSize
 }

@@ -60,8 +60,7 @@ struct ReplicaSide: ~Copyable {
         }
         core.drops.cancel(slice.number)
         features.endService(slice)
-        let progress = offer.size.map { PullProgress(own: base, offered: offer.watermark, size: $0) }
-        let resync = answer == .equal ? nil : ResyncReceiver(progress: progress)
+        let resync = answer == .equal ? nil : PullProgress(own: base, offered: offer.watermark, size: offer.size)
         replaceSource(change, with: InStream(peer: offer.peer, id: offer.stream, resync: resync))
         core.commit(change)
         resyncs.announceComparison(offer, slice, target, core, &turn)
@@ -237,17 +236,17 @@ struct ReplicaSide: ~Copyable {
         _ turn: inout Turn
     ) {
         let (slice, stream) = (delivery.slice, delivery.stream)
-        guard slice.state.source?.id == stream, let sequence = slice.state.source?.applied else { return }
-        let isComplete = slice.isComplete
-        // The next pull says all that an acknowledgement would.
-        if !isComplete, slice.state.source?.resync?.progress != nil { return }
-        let position = isComplete ? slice.watermark.position : nil
+        // During a resync, the next pull says all that an acknowledgement would.
+        guard slice.state.source?.id == stream, slice.isComplete, let sequence = slice.state.source?.applied else {
+            return
+        }
+        let position = slice.watermark.position
         turn.send(to: delivery.target, isUrgent: delivery.isUrgent) {
             AcknowledgementFrame(slice: slice.number, stream: stream, sequence: sequence, position: position).append(
                 to: &$0
             )
         }
-        if isComplete, evictions.hasMissingItems {
+        if evictions.hasMissingItems {
             evictions.reportMissing(of: slice.number, to: delivery.target, &core, &turn)
         }
     }
@@ -277,7 +276,7 @@ struct ReplicaSide: ~Copyable {
         case .stored, .removed, .altered, .flush, .flushTenant, .flushAt, .flushPrefix:
             let (hash, version) = try Self.applyWrite(entry.kind, &reader, slice, &core, turn.now)
             slice.countReplicatedWrite(hash: hash, version: version, isTentative: entry.isTentative)
-        case .snapshot: try ResyncPuller.applyBatch(&reader, slice, &core, turn.now)
+        case .snapshot: try ResyncPuller.restoreItems(&reader, slice, &core, turn.now)
         case .flushRules: try ShardFlushes.apply(&reader, to: slice, &core)
         case .part: try resyncs.applyPart(&reader, slice, &core, turn.now)
         case .snapshotEnd: try resyncs.finish(entry, &reader, slice, &core, turn.now)

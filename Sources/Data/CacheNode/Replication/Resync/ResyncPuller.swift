@@ -24,20 +24,7 @@ struct ResyncPuller {
         _ turn: inout Turn
     ) {
         let resync = PullQueue.Resync(slice: slice.number, stream: offer.stream)
-        if offer.size == nil {
-            core.store.beginFollowing(slice: slice.number)
-            let inventory = ResyncReceiver.inventory(
-                of: slice.number,
-                in: core.store,
-                countMax: core.configuration.inventoryMax,
-                now: turn.now
-            )
-            turn.send(to: target) {
-                SliceMessage.resyncRequest(slice: slice.number, stream: offer.stream, inventory: inventory).append(
-                    to: &$0
-                )
-            }
-        } else if slice.view.isInSync {
+        if slice.view.isInSync {
             pull(resync, target, &evictions, &core, &turn)
         } else {
             pulls.append(resync)
@@ -109,7 +96,7 @@ struct ResyncPuller {
         // The inventory leaves out what a due flush has taken, so that must never return.
         if !slice.isComplete { core.store.settle(slice: slice.number, now: now) }
         let request: PullRequest
-        if let progress = slice.state.source?.resync?.progress {
+        if let progress = slice.state.source?.resync {
             let bytes = progress.bytesWanted(atMost: core.configuration.snapshotBytesMax)
             request = progress.request(
                 of: slice.number,
@@ -141,10 +128,7 @@ struct ResyncPuller {
     ) throws(MalformedBytes) {
         let bytes = reader.remaining
         let part = try ResyncPart(&reader)
-        guard let stream = slice.state.source?.id, slice.isComplete || slice.state.source?.resync?.progress != nil
-        else {
-            throw MalformedBytes()
-        }
+        guard let stream = slice.state.source?.id else { throw MalformedBytes() }
         var removals = ByteReader(part.removals)
         while removals.remaining > 0 {
             let hash = try removals.integer(UInt64.self)
@@ -157,11 +141,8 @@ struct ResyncPuller {
         while items.remaining > 0 { _ = core.store.put(try WireItem(&items), slice: slice.number, now: now) }
         pulls.noteArrival(bytes: bytes, isCongested: part.isCongested)
         let resync = PullQueue.Resync(slice: slice.number, stream: stream)
-        guard var progress = slice.state.source?.resync?.progress else {
-            return continueComparison(resync, after: part, &core)
-        }
-        progress.advance(part.method, to: part.next)
-        slice.updateSource { $0.updateResync { $0.progress = progress } }
+        slice.updateSource { $0.advanceResync(past: part) }
+        guard let progress = slice.state.source?.resync else { return continueComparison(resync, after: part, &core) }
         if part.method == .unavailable { core.counters.repairsUnavailable += 1 }
         if progress.isDone {
             pulls.remove(slice.number)
@@ -171,22 +152,16 @@ struct ResyncPuller {
         }
     }
 
-    /// Applies a batch that the primary has pushed, or an item that it sends again after an eviction.
-    static func applyBatch(
+    /// Applies the items that the primary sends again after an eviction.
+    static func restoreItems(
         _ reader: inout ByteReader,
         _ slice: ShardSlice,
         _ core: inout ShardCore,
         _ now: Now
     ) throws(MalformedBytes) {
         while reader.remaining > 0 {
-            if try reader.integer(UInt8.self) == 1 {
-                let hash = try reader.integer(UInt64.self)
-                slice.updateSource { $0.updateResync { $0.confirm(hash) } }
-            } else {
-                let item = try WireItem(&reader)
-                let hash = core.store.put(item, slice: slice.number, now: now)
-                slice.updateSource { $0.updateResync { $0.noteReceived(hash: hash, version: item.version) } }
-            }
+            guard try reader.integer(UInt8.self) == 0 else { throw MalformedBytes() }
+            _ = core.store.put(try WireItem(&reader), slice: slice.number, now: now)
         }
     }
 
@@ -200,10 +175,7 @@ struct ResyncPuller {
     ) throws(MalformedBytes) {
         let versions = try SliceVersions(&reader)
         try core.requests.replace(slice.number, from: &reader, now: now.instant)
-        guard let resync = slice.state.source?.resync else { throw MalformedBytes() }
-        if core.configuration.rules.resyncDropsSurplus {
-            resync.removeSurplus(of: slice.number, from: &core.store, now: now)
-        }
+        guard slice.state.source?.resync != nil else { throw MalformedBytes() }
         core.store.adopt(versions, of: slice.number)
         let change = slice.beginChange()
         change.state.source?.finishResync()
@@ -227,10 +199,9 @@ struct ResyncPuller {
         _ core: borrowing ShardCore,
         _ turn: inout Turn
     ) {
-        guard core.capabilities.comparesDigests, let size = offer.size,
-            size.items > 0 || core.itemCount(of: slice.number) > 0
+        guard core.configuration.rules.comparesDigests, offer.size.items > 0 || core.itemCount(of: slice.number) > 0
         else { return }
-        let whole = PullProgress(own: nil, offered: offer.watermark, size: size)
+        let whole = PullProgress(own: nil, offered: offer.watermark, size: offer.size)
         let partBytes = whole.bytesWanted(atMost: core.configuration.snapshotBytesMax)
         slice.updateSource { $0.comparison = SliceComparison(partBytes: partBytes) }
         if slice.isComplete { pulls.appendComparison(slice.number) }

@@ -5,15 +5,14 @@ import SliceTable
 
 // The resync of a slice, and the comparison at the start of a stream.
 //
-// From cluster version 2 on, the replica pulls one part at a time, so it sets the pace. At version 1 it sends an inventory,
-// and the primary pushes the content in batches. Either way new writes keep flowing on the same stream: a part is an
-// entry of that stream, and is true at its place among the writes. A last entry carries the slice's versions and its
-// recorded requests.
+// The replica pulls one part at a time, so it sets the pace. New writes keep flowing on the same stream: a part is an entry
+// of that stream, and is true at its place among the writes. A last entry carries the slice's versions and its recorded
+// requests.
 //
-// Equal watermarks mean the same writes, not the same items: either node may have evicted or lost some. So from cluster
-// version 4 on, a replica that follows its stream pulls the slice once more, with a digest in place of the inventory. Only
-// the replica changes. It is in sync meanwhile, and can take over. Only a planned transfer to it waits, because afterwards
-// its items would be the ones that count.
+// Equal watermarks mean the same writes, not the same items: either node may have evicted or lost some. So a replica
+// that follows its stream pulls the slice once more, with a digest in place of the inventory. Only the replica changes. It
+// is in sync meanwhile, and can take over. Only a planned transfer to it waits, because afterwards its items would be the
+// ones that count.
 
 /// The primary's side of a shard's resyncs and comparisons.
 struct ResyncServer {
@@ -22,7 +21,7 @@ struct ResyncServer {
     var areClientsSlow = false
 
     init(slices: Int, _ configuration: ReplicationConfiguration) {
-        slots = ResyncSlots(slices: slices, totalMax: configuration.pushedResyncsMax)
+        slots = ResyncSlots(slices: slices, totalMax: configuration.resyncsMax)
     }
 
     /// Whether the resync of a new replica may start.
@@ -134,40 +133,6 @@ struct ResyncServer {
             }
         }
         return false
-    }
-
-    // MARK: - Pushes, at cluster version 1
-
-    static func beginPush(
-        _ inventory: [InventoryEntry],
-        _ slice: ShardSlice,
-        on index: Int,
-        _ core: inout ShardCore,
-        _ turn: inout Turn
-    ) {
-        let change = slice.beginChange()
-        change.state.streams.beginResync(ResyncSender(inventory: inventory), at: index)
-        pushBatch(slice, on: index, &core, &turn)
-        core.commit(change)
-    }
-
-    /// Sends the next batch of a stream's resync, and after the last batch its end.
-    static func pushBatch(_ slice: ShardSlice, on index: Int, _ core: inout ShardCore, _ turn: inout Turn) {
-        guard case .copying(var resync) = slice.state.streams.all[index].state else {
-            preconditionFailure("\(slice.state.streams.all[index]) pushes no content")
-        }
-        let batch = resync.nextBatch(
-            of: slice.number,
-            in: core.store,
-            bytesMax: core.configuration.snapshotBytesMax,
-            now: turn.now
-        )
-        core.counters.snapshotBytes += UInt64(batch.bytes.count)
-        core.peers.recordResync(bytes: batch.bytes.count, to: slice.state.streams.all[index].replica)
-        if !batch.bytes.isEmpty {
-            resync.noteSent(sequence: slice.send(.snapshot, on: index, &turn) { $0.append(batch.bytes) })
-        }
-        if batch.isLast { sendEnd(slice, on: index, core, &turn) } else { slice.continueResync(resync, on: index) }
     }
 
     // MARK: - The end

@@ -11,7 +11,7 @@ struct ResyncSlots {
 
     private let plannedMax: Int
     private var plannedUntil: Instant?
-    var totalMax: Int
+    private let totalMax: Int
 
     init(slices: Int, totalMax: Int) {
         self.totalMax = totalMax

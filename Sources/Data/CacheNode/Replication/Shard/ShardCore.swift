@@ -21,7 +21,6 @@ struct ShardCore: ~Copyable {
     /// This node's present generation.
     private(set) var nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: 0), generation: 0)
     private(set) var applied = AppliedLog()
-    private(set) var capabilities: ShardCapabilities
 
     init(store: consuming Shard, configuration: ReplicationConfiguration) {
         let slices = store.slices
@@ -40,7 +39,6 @@ struct ShardCore: ~Copyable {
             countMax: min(configuration.changedKeysMax * slices.count / Slice.count, changesMax),
             rules: configuration.rules
         )
-        capabilities = ShardCapabilities(.first, configuration.rules)
     }
 
     // MARK: - Slices
@@ -66,20 +64,17 @@ struct ShardCore: ~Copyable {
     /// Derives what the slice's columns should hold.
     func summary(of slice: ShardSlice) -> SliceSummary {
         let inputs = SliceSummary.Inputs(
-            expectsReplicas: expectsReplicas,
-            hasTentativeEntries: capabilities.hasTentativeEntries,
+            expectsReplicas: placement.wantsReplicas,
             readsAtReplicas: configuration.reads == .nearest && !placement.isStopping
         )
         return SliceSummary(slice, peers, inputs)
     }
 
-    private var expectsReplicas: Bool { capabilities.keepsChangedKeys && placement.wantsReplicas }
-
     /// Ends a change of a slice, and refreshes all that derives from its state.
     mutating func commit(_ change: consuming StateChange) {
         let summary = summary(of: change.slice)
         states.commit(change, summary, as: nodeGeneration)
-        let recordsAccesses = states.hasListeners || expectsReplicas
+        let recordsAccesses = states.hasListeners || placement.wantsReplicas
         guard store.recordsAccesses != recordsAccesses else { return }
         // Without replicas, reads are not recorded and so cost nothing extra. Hints that were recorded for former
         // replicas are discarded.
@@ -103,14 +98,6 @@ struct ShardCore: ~Copyable {
         applied.advance(to: position, below: boundary)
     }
 
-    mutating func adopt(_ version: ClusterVersion) {
-        capabilities = ShardCapabilities(version, configuration.rules)
-        store.repairsLostItems = repairsLostItems
-        store.disk?.setEnabled(capabilities.usesDisk)
-        store.recordsEvictions = sharesEvictions
-        schedule.markAllDue()
-    }
-
     /// Adopts a new ring, and has the next tick visit the slices that it concerns.
     mutating func follow(_ topology: Topology) {
         let before = placement
@@ -130,10 +117,10 @@ struct ShardCore: ~Copyable {
     }
 
     /// Even without replicas, a slice has two copies while it moves.
-    private var repairsLostItems: Bool { capabilities.repairsLostItems && !peers.members.isEmpty }
+    private var repairsLostItems: Bool { configuration.rules.repairsLostItems && !peers.members.isEmpty }
 
     private var sharesEvictions: Bool {
-        guard capabilities.hasSharedEvictions, configuration.rules.sharesEvictions else { return false }
+        guard configuration.rules.sharesEvictions else { return false }
         guard placement.hasRing else { return !peers.members.isEmpty }
         // When one of a pair leaves the ring, the slices keep both copies until it has handed off.
         return placement.wantsReplicas || (!peers.members.isEmpty && placement.hasOneNode)

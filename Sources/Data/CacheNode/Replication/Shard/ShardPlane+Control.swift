@@ -17,15 +17,6 @@ extension ShardPlane {
         features.evictions.follow(core.placement)
     }
 
-    /// Uses the frames of a cluster version from now on.
-    package mutating func adopt(_ version: ClusterVersion) {
-        core.adopt(version)
-        features.evictions.adopt(core.capabilities)
-        primary.limitPermits(core)
-        let limits = (pulled: core.configuration.pulledResyncsMax, pushed: core.configuration.pushedResyncsMax)
-        primary.resyncs.slots.totalMax = core.capabilities.pullsResyncs ? limits.pulled : limits.pushed
-    }
-
     package mutating func adoptCacheAside(of topology: Topology, _ context: Context) {
         features.cacheAside.adopt(topology, core, context)
     }

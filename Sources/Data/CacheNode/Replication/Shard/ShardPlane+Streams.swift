@@ -31,11 +31,6 @@ extension ShardPlane {
             change.state.keeper.leaveStream()
             replica.leaveStream(slice, &core)
             reconcile(change, &turn)
-        case .resyncRequest(_, let stream, let inventory):
-            guard let index = slice.stream(stream, to: peer), !slice.state.streams.all[index].isFlowing else {
-                return endOutdated(stream, &turn)
-            }
-            ResyncServer.beginPush(inventory, slice, on: index, &core, &turn)
         case .comparison(_, let stream, isOver: false):
             if let index = slice.stream(stream, to: peer) { slice.expectComparison(on: index) }
         case .pull(_, let stream, let request):
@@ -61,7 +56,6 @@ extension ShardPlane {
         guard let index = slice.stream(acknowledgement.stream, to: peer) else { return }
         switch slice.state.streams.progress(of: acknowledgement, at: index, watermark: slice.watermark) {
         case .acknowledged: break
-        case .needsBatch: ResyncServer.pushBatch(slice, on: index, &core, &turn)
         case .completes:
             let change = slice.beginChange()
             change.state.streams.follow(at: index)

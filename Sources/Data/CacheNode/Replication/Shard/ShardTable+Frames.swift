@@ -27,7 +27,7 @@ extension ShardTable {
             let shard = lock(index)
             defer { unlock(index, admitsWaiters: isBackground) }
             shard.pointee.receive(acknowledgement, from: peer, &turn)
-        case .offer, .resyncRequest, .pull, .comparison, .refusal, .end:
+        case .offer, .pull, .comparison, .refusal, .end:
             guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
             let index = index(of: message.slice)
             let shard = lock(index)

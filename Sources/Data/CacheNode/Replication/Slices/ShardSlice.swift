@@ -106,10 +106,8 @@ struct ShardSlice {
         pointer.pointee.keeper.write(digest, isAnsweredByReplica: isAnsweredByReplica)
     }
 
-    /// Puts an entry that is no write into one stream. Returns its number.
-    @discardableResult
-    func send(_ kind: EntryFrame.Kind, on index: Int, _ turn: inout Turn, _ write: (inout ByteBuffer) -> Void) -> UInt64
-    {
+    /// Puts an entry that is no write into one stream.
+    func send(_ kind: EntryFrame.Kind, on index: Int, _ turn: inout Turn, _ write: (inout ByteBuffer) -> Void) {
         pointer.pointee.streams.send(number, at: index, watermark: watermark, kind: kind, &turn, write)
     }
 
@@ -123,10 +121,6 @@ struct ShardSlice {
     /// Records that a replica will compare its items. It says so before it accepts the stream.
     func expectComparison(on index: Int) {
         if !state.streams.all[index].isFlowing { pointer.pointee.streams.setComparing(true, at: index) }
-    }
-
-    func continueResync(_ resync: ResyncSender, on index: Int) {
-        pointer.pointee.streams.continueResync(resync, at: index)
     }
 
     func finishResync(on index: Int) { pointer.pointee.streams.finishResync(at: index) }
@@ -153,8 +147,6 @@ struct ShardSlice {
     func countReplicatedWrite(hash: UInt64, version: UInt64, isTentative: Bool) {
         pointer.pointee.noteApplied(from: version, isTentative: isTentative)
         _ = pointer.pointee.keeper.take(EntryFrame.digest(hash: hash, version: version))
-        // The stream has made this key current, so the end of the resync must not remove it.
-        pointer.pointee.source?.updateResync { $0.noteReceived(hash: hash, version: version) }
     }
 
     func keepEarlyOffer(_ offer: StreamOffer) { pointer.pointee.earlyOffer = offer }

@@ -35,8 +35,6 @@ struct SliceSummary {
     struct Inputs {
         /// Writes and reads are recorded even without a stream, for a replica that returns.
         var expectsReplicas = false
-        /// See `ShardCapabilities.hasTentativeEntries`.
-        var hasTentativeEntries = false
         /// Replicas serve reads. A stopping node serves none, because primaries do not wait for its permits to expire.
         var readsAtReplicas = false
     }
@@ -99,7 +97,7 @@ struct SliceSummary {
         for stream in streams.all where stream.isFlowing {
             listener = listener == .none ? stream.peer : Self.severalPeers
         }
-        areEntriesTentative = inputs.hasTentativeEntries && !awaited.isSubset(of: slice.view.row.inSync)
+        areEntriesTentative = !awaited.isSubset(of: slice.view.row.inSync)
         // Writes need a flowing stream to every awaited replica, or its content would be unknown. A node that is
         // releasing the slice accepts no more writes.
         guard roles.contains(.primary), awaited.allSatisfy({ streams.flowing(to: $0) != nil }) else {

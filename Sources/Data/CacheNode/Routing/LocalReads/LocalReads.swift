@@ -162,7 +162,7 @@ struct LocalReads: ~Copyable {
         (entry.pointee.reads, entry.pointee.askAt) = (0, now.advanced(byMilliseconds: Self.askMilliseconds))
     }
 
-    /// Returns false if the node cannot be asked. One of release 0.5 would close the link.
+    /// Returns false if the node cannot be asked.
     private mutating func send(
         _ request: inout GrantRequest,
         _ key: NearKey,
@@ -170,7 +170,7 @@ struct LocalReads: ~Copyable {
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) -> Bool {
-        guard routes.topology.clusterVersion >= .fifth, routes.canAsk(peer) else { return false }
+        guard routes.canAsk(peer) else { return false }
         let (index, now) = (index(of: peer), turn.now.instant)
         if leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
         guard leases[index].isAccepted else { return false }

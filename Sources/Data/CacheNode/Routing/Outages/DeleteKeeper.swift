@@ -35,8 +35,7 @@ struct DeleteKeeper {
         prefixes = KeyPrefixes(protectedBy: topology)
     }
 
-    /// Whether the primaries take kept deletes, and summaries, as far as is known.
-    private var mayKeep: Bool { (version ?? .newest) >= .fourth }
+    /// Whether the primaries take summaries, as far as is known.
     private var maySummarize: Bool { (version ?? .newest) >= .sixth && rules.fullListsKeepDeletes }
 
     /// Call it between reading requests and submitting them.
@@ -65,8 +64,6 @@ struct DeleteKeeper {
             if status == .denied, frame.isDeleteFilter { list.countDrop(of: frame, now: now.instant) }
             claimCount -= 1
             if status != .unknown { nextDeadline = now.instant }
-        } else if !mayKeep {
-            if let frame = delete(for: request.pointee.decodedFrame) { list.countDrop(of: frame, now: now.instant) }
         } else if !request.pointee.isDetached {
             keep(request, now)
         }
@@ -75,7 +72,7 @@ struct DeleteKeeper {
     /// Keeps the delete that a request leaves, if any. Call it before the client gets its error.
     mutating func keep<Tag>(_ request: UnsafeMutablePointer<PendingRequest<Tag>>, _ now: Now) {
         let failed = request.pointee.decodedFrame
-        guard mayKeep, var frame = delete(for: failed) else { return }
+        guard var frame = delete(for: failed) else { return }
         let cause: KeptDelete.Cause = failed.verb != .delete && rules.fullListsKeepDeletes ? .set : .delete
         let age = now.instant.milliseconds(since: request.pointee.since)
         frame.markKept(receivedAtUnixMilliseconds: now.unixMilliseconds - min(age, now.unixMilliseconds))
@@ -109,7 +106,7 @@ struct DeleteKeeper {
         }
         due.removeAll { delete in
             delete.withFrame { frame in
-                if frame.isDeleteSummary ? maySummarize : mayKeep { return false }
+                if !frame.isDeleteSummary || maySummarize { return false }
                 list.release(frame, isDone: true)
                 list.countDrop(of: frame, now: now)
                 return true

@@ -11,10 +11,10 @@ enum FlushScope: Hashable {
     case allButTenants
     /// 0 stands for the items without a tenant.
     case tenant(UInt32)
-    /// A flush by prefix. Only a node's admin port asks for one, and only from cluster version 5 on.
+    /// A flush by prefix. Only a node's admin port asks for one.
     case matching(FlushFilter)
 
-    /// Marks `allButTenants` in the flags of a request. Releases up to 0.5 ignore it.
+    /// Marks `allButTenants` in the flags of a request.
     static let sparesTenantsFlag: UInt32 = 1
     /// Marks `matching`. The request's value begins with the filter then.
     static let filterFlag: UInt32 = 2

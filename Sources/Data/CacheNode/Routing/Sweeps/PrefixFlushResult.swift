@@ -1,8 +1,6 @@
 /// How a flush by prefix has ended.
 package enum PrefixFlushResult: Hashable, Sendable {
     case done
-    /// Nothing was flushed, because the cluster version is below 5.
-    case awaitsUpgrade
     /// Some slices were not flushed, because they still had too many rules of earlier flushes.
     case awaitsSweep
     /// Some slices may not have been flushed, because their primaries have not answered in time.

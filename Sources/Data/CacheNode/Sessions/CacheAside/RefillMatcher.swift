@@ -70,8 +70,6 @@ struct RefillMatcher: ~Copyable {
     /// One budget for each prefix, in the order of `prefixes`.
     private var budgets: [WaitBudget] = []
     private var waitMilliseconds: UInt64 = 0
-    /// Whether primaries know `refillByAddress`.
-    private var marksAddressMatches = false
     private var hasHadRoutes = false
     private var lastConnection: UInt64
     /// When `prepare` was last called, for the results that come in the same call.
@@ -103,7 +101,6 @@ struct RefillMatcher: ~Copyable {
         hasHadRoutes = hasHadRoutes || topology.primaries.contains { $0 != .none }
         (isOn, windowMilliseconds) = (settings.isProtecting, settings.windowMilliseconds)
         allowsWaits = settings.waitMilliseconds > 0 && rules.readsAwaitRefills
-        marksAddressMatches = topology.clusterVersion >= .fourth
         let old = exchange(&prefixes, with: KeyPrefixes(protectedBy: topology))
         if old.names != prefixes.names || waitMilliseconds != settings.waitMilliseconds {
             budgets = Array(repeating: WaitBudget(), count: prefixes.names.count)
@@ -164,7 +161,7 @@ struct RefillMatcher: ~Copyable {
         let hasStalled = isSuspect && preparedAt.milliseconds(since: sentAfter) >= Self.longStallMilliseconds
         let (sentAt, doubts) = (hasStalled ? sentAfter.nanoseconds / 1_000_000 : .max, rules.doubtsAfterLostMisses)
         let (tenant, isSet) = (storage.pointee.state.tenant, entry.pointee.frame.verb == .set)
-        let (mayBeUpdate, checksTaken) = (isSet && marksAddressMatches, isStore && rules.checksTakenMisses)
+        let checksTaken = isStore && rules.checksTakenMisses
         let id =
             closesNow || !rules.recognizesRepeatedRefills
             ? nil : RecentRefills.id(group: group, value: entry.pointee.frame.value)
@@ -193,8 +190,8 @@ struct RefillMatcher: ~Copyable {
                 }
             }
             guard let match else { return (.none, nil) }
-            if closesNow { table.close(group, connection: connection, bound: match.bound, mayBeUpdate: mayBeUpdate) }
-            if mayBeUpdate, !match.isOwn { return (.refillByAddress, match) }
+            if closesNow { table.close(group, connection: connection, bound: match.bound, mayBeUpdate: isSet) }
+            if isSet, !match.isOwn { return (.refillByAddress, match) }
             return (isInDoubt && doubts ? .refillInDoubt : .refill, match)
         }
         let (role, match) = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: preparedAt) {

@@ -82,7 +82,7 @@ struct StatisticsReporter {
             session.write { BinaryResponse.error(format.style, .notFound, to: &$0) }
             return
         }
-        let isClusterWide = listings.coversOtherNodes(in: router.topology)
+        let isClusterWide = listings == .cluster
         switch query {
         case .general:
             writeGeneral(writer, session, counters(tenant, metrics), router.storeStatistics(tenant: tenant), context)

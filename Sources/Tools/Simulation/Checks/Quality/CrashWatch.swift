@@ -35,7 +35,7 @@ struct CrashWatch {
     static func begin(_ process: Process, in world: World) {
         let (control, members) = (process.control.snapshot(now: world.now(process)), world.runningMembers)
         guard world.crashes.crash == nil, world.isServing(process), world.monitor.replicas > 0,
-            members.count(where: world.isServing) >= 3, process.control.clusterVersion >= .fourth,
+            members.count(where: world.isServing) >= 3,
             members.allSatisfy({ $0.node.fenceDelayMilliseconds <= ClusterSettings.defaultFenceDelayMilliseconds })
         else { return }
         var primaries: Set<Int> = []

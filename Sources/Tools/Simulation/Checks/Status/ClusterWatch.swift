@@ -62,7 +62,7 @@ final class ClusterWatch {
     func noteEviction(of hash: UInt64, lostVersion: UInt64?, at process: Process) {
         items.noteEviction(of: hash)
         if !items.hasShrunk, departing.contains(where: stopsWithLastCopy) { items.noteShrinking() }
-        guard let lostVersion, process.disk?.disk.hasHadFault == true, process.control.clusterVersion >= .fourth,
+        guard let lostVersion, process.disk?.disk.hasHadFault == true, !world.options.isUnrepaired,
             let other = world.runningMembers.first(where: {
                 $0 !== process && keepsThroughRestart(hash, lostVersion, $0)
                     && hasWorkingPath(process.node.index, $0.node.index)
@@ -299,8 +299,7 @@ final class ClusterWatch {
             return member.expectedMilliseconds == nil && condition.members.count { !$0.isLiving } <= Self.namesMax
         case .sick(let sickness):
             if sickness == .flappingPort,
-                observer.control.clusterVersion < .fifth
-                    || !world.network.sick.hasFlappedEnough(culprit.machine, since: faults.changedAt)
+                !world.network.sick.hasFlappedEnough(culprit.machine, since: faults.changedAt)
             {
                 return false
             }
@@ -311,9 +310,9 @@ final class ClusterWatch {
             let healthy = voters.count { voter in
                 world.members.contains { $0.name == voter.name && faults[$0.index] == nil }
             }
-            return truth.areClientsDelayed && observer.control.clusterVersion >= .fourth && !member.isWitness
+            return truth.areClientsDelayed && !member.isWitness
                 && member.lifecycle == .up && healthy >= max(2, voters.count / 2 + 1)
-        default: return observer.control.clusterVersion >= .fourth
+        default: return true
         }
     }
 }
