@@ -76,7 +76,7 @@ class SetupWithoutDpkgTest(unittest.TestCase):
     def test_what_is_missing_is_named(self) -> None:
         code, said = self.check("git", PKG_CONFIG_LIBDIR="/nonexistent", PKG_CONFIG_PATH="")
         self.assertEqual(code, 1)
-        for name in ("the program git", "liblz4", "libsodium", "libgcrypt", "libsystemd", "openssl"):
+        for name in ("the program git", "liblz4", "libsodium", "libgcrypt", "libsystemd", "libxxhash", "openssl"):
             self.assertIn(name, said)
         code, said = self.check("pkg-config")
         self.assertEqual((code, said.splitlines()[1:]), (1, ["  the program pkg-config"]))

@@ -119,9 +119,9 @@ class ReleaseTest(unittest.TestCase):
         checked = output("sha256sum", "--check", "SHA256SUMS", cwd=self.files).replace(": OK", "").split()
         self.assertCountEqual([*checked, "SHA256SUMS"], os.listdir(self.files))
         notices = self.file("THIRD-PARTY.txt").read_text()
-        for name in ("swift-nio", "swift-atomics", "TOMLKit", r"toml\+\+", "llhttp", "libsodium"):
+        for name in ("swift-nio", "swift-atomics", "TOMLKit", r"toml\+\+", "llhttp", "libsodium", "xxHash"):
             self.assertRegex(notices, rf"(?m)^{name}: \d+\.\d+\.\d+")
-            self.assertRegex(notices, rf"===== {name} =====\n[^=]*(Apache License|Permission)")
+            self.assertRegex(notices, rf"===== {name} =====\n[^=]*(Apache License|Permission|Redistribution)")
         self.assertRegex(self.file("IMAGE-PACKAGES.txt").read_text(), r"(?m)^libssl3\S*\t3\.")
         for suffix, command in ((".tar.gz", "tar -tf"), (".deb", "dpkg-deb -c"), (".rpm", "rpm -qpL")):
             self.assertIn("/THIRD-PARTY.txt\n", output(*command.split(), self.file(suffix)))
