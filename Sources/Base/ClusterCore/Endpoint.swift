@@ -1,3 +1,5 @@
+import CAddressText
+
 /// An IP address.
 public enum IPAddress: Hashable, Comparable, Sendable {
     /// Four bytes in network order, as one number.
@@ -32,88 +34,39 @@ public enum IPAddress: Hashable, Comparable, Sendable {
 }
 
 extension IPAddress: CustomStringConvertible {
-    /// Dotted decimal for IPv4, colons with the longest run of zeros left out (RFC 5952) for IPv6.
+    /// Dotted decimal for IPv4, and the form of RFC 5952 for IPv6.
     public var description: String {
+        var text = [CChar](repeating: 0, count: Int(CADDRESS_TEXT_BYTES))
         switch self {
-        case .v4(let bits):
-            return "\(bits >> 24).\(bits >> 16 & 255).\(bits >> 8 & 255).\(bits & 255)"
-        case .v6(let high, let low):
-            let groups = Self.groups(high, low)
-            var best = 0..<0
-            var index = 0
-            while index < 8 {
-                var end = index
-                while end < 8, groups[end] == 0 { end += 1 }
-                if end - index > max(best.count, 1) { best = index..<end }
-                index = max(end, index + 1)
-            }
-            func text(_ range: Range<Int>) -> String {
-                groups[range].map { String($0, radix: 16) }.joined(separator: ":")
-            }
-            if best.isEmpty { return text(0..<8) }
-            return text(0..<best.lowerBound) + "::" + text(best.upperBound..<8)
+        case .v4(let bits): caddress_print(false, [bits.bigEndian], &text)
+        case .v6(let high, let low): caddress_print(true, [high.bigEndian, low.bigEndian], &text)
         }
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
     }
 
-    /// Parses an address; names, zones and shortened IPv4 forms are refused.
+    /// Parses an address; names, zones and shortened IPv4 forms are refused. `010.0.0.1` is `10.0.0.1`.
     public init?(_ text: some StringProtocol) {
-        if text.contains(":") {
-            guard let (high, low) = Self.parseV6(String(text)) else { return nil }
-            self = .v6(high, low)
+        // C would ignore what follows a zero byte.
+        guard !text.utf8.contains(0) else { return nil }
+        let text = Self.withoutLeadingZeros(String(text))
+        var (bits, halves) = (UInt32(0), [UInt64(0), 0])
+        if caddress_parse(false, text, &bits) {
+            self = .v4(UInt32(bigEndian: bits))
+        } else if caddress_parse(true, text, &halves) {
+            self = .v6(UInt64(bigEndian: halves[0]), UInt64(bigEndian: halves[1]))
         } else {
-            guard let bits = Self.parseV4(String(text)) else { return nil }
-            self = .v4(bits)
+            return nil
         }
     }
 
-    private static func groups(_ high: UInt64, _ low: UInt64) -> [UInt64] {
-        (0..<8).map { ($0 < 4 ? high : low) >> UInt64(48 - 16 * ($0 & 3)) & 0xffff }
-    }
-
-    private static func parseV4(_ text: String) -> UInt32? {
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-        guard parts.count == 4 else { return nil }
-        var bits: UInt32 = 0
-        for part in parts {
-            guard (1...3).contains(part.utf8.count), part.utf8.allSatisfy({ (48...57).contains($0) }),
-                let value = UInt8(part)
-            else { return nil }
-            bits = bits << 8 | UInt32(value)
+    /// Settings may pad the numbers of an IPv4 address to three digits. `inet_pton` refuses that, and the resolver would
+    /// then read them as octal.
+    private static func withoutLeadingZeros(_ text: String) -> String {
+        let start = text.lastIndex(of: ":").map(text.index(after:)) ?? text.startIndex
+        let numbers = text[start...].split(separator: ".", omittingEmptySubsequences: false).map { number in
+            number.count <= 3 ? number.dropLast().drop { $0 == "0" } + number.suffix(1) : number
         }
-        return bits
-    }
-
-    private static func parseV6(_ text: String) -> (UInt64, UInt64)? {
-        func parseGroups(_ part: Substring) -> [UInt64]? {
-            if part.isEmpty { return [] }
-            var groups: [UInt64] = []
-            let pieces = part.split(separator: ":", omittingEmptySubsequences: false)
-            for (index, piece) in pieces.enumerated() {
-                if index == pieces.count - 1, piece.contains(".") {
-                    guard let bits = parseV4(String(piece)) else { return nil }
-                    groups += [UInt64(bits >> 16), UInt64(bits & 0xffff)]
-                } else {
-                    guard (1...4).contains(piece.utf8.count), let value = UInt16(piece, radix: 16) else { return nil }
-                    groups.append(UInt64(value))
-                }
-            }
-            return groups
-        }
-        var groups: [UInt64]
-        let characters = Array(text)
-        let gap = characters.indices.dropLast().first { characters[$0] == ":" && characters[$0 + 1] == ":" }
-        if let gap {
-            guard let left = parseGroups(Substring(String(characters[..<gap]))),
-                let right = parseGroups(Substring(String(characters[(gap + 2)...]))), left.count + right.count <= 7
-            else { return nil }
-            groups = left + Array(repeating: 0, count: 8 - left.count - right.count) + right
-        } else {
-            guard let all = parseGroups(Substring(text)), all.count == 8 else { return nil }
-            groups = all
-        }
-        let high = groups[..<4].reduce(0) { $0 << 16 | $1 }
-        let low = groups[4...].reduce(0) { $0 << 16 | $1 }
-        return (high, low)
+        return String(text[..<start]) + numbers.joined(separator: ".")
     }
 }
 

@@ -1,4 +1,5 @@
 import Accounts
+import ClusterCore
 import FoundationEssentials
 import HengeCommands
 import Settings
@@ -125,7 +126,10 @@ struct SetupBundle {
             manifest.format == Self.format
         else { throw fault("its format is unknown to this release of henge") }
         if let application = manifest.application { try Names.checkApplication(application) }
-        for host in manifest.nodes ?? [] where try Names.host(host) != host { throw fault("invalid node '\(host)'") }
+        // An IPv6 address has several valid texts.
+        for host in manifest.nodes ?? [] where try Names.host(host) != host && IPAddress(host) == nil {
+            throw fault("invalid node '\(host)'")
+        }
         try self.init(manifest) { file in
             guard let content = members[file.rawValue] else { throw fault("it lacks \(file.rawValue)") }
             return (file.rawValue, try TextFile.decode(content, name: file.rawValue))
