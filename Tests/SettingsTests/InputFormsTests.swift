@@ -1,4 +1,5 @@
 import ClusterCore
+import Foundation
 import Testing
 
 @testable import Settings
@@ -105,10 +106,28 @@ private func shown(_ key: String, variable text: String) throws -> String {
             [0xef, 0xbb, 0xbf] + windows.utf8, units.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] },
             units.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xff)] },
         ]
-        for bytes in forms { #expect(try TextFile.decode(bytes, name: "f") == clean) }
-        #expect(
-            message { _ = try TextFile.decode([10, 0xe9, 10], name: "f") }.hasPrefix("f is not valid UTF-8 in line 2")
-        )
+        for bytes in forms { #expect(try read(bytes) == clean) }
+        #expect(try TextFile.decode(forms[0], name: "pipe") == clean)
+    }
+
+    @Test(arguments: [[], [0xef, 0xbb, 0xbf], [0xff, 0xfe], [0xfe, 0xff]] as [[UInt8]])
+    func `a file with only a byte order mark is empty`(bytes: [UInt8]) throws {
+        #expect(try read(bytes) == "")
+    }
+
+    /// Latin-1, UTF-16 with half a code unit, and UTF-16 with half a surrogate pair.
+    @Test(arguments: [[10, 0xe9, 10], [0xff, 0xfe, 0x61], [0xff, 0xfe, 0x00, 0xd8, 0x61, 0x00]] as [[UInt8]])
+    func `the error for another encoding names the file and UTF-8`(bytes: [UInt8]) {
+        #expect(message { _ = try read(bytes) }.contains(".toml as UTF-8, or as UTF-16 with a byte order mark"))
+        #expect(message { _ = try TextFile.decode(bytes, name: "pipe") }.hasPrefix("pipe is not valid UTF-8"))
+    }
+
+    /// The text of a file that has these bytes.
+    private func read(_ bytes: [UInt8]) throws -> String {
+        let file = FileManager.default.temporaryDirectory.appending(path: "\(UUID()).toml")
+        try Data(bytes).write(to: file)
+        defer { try? FileManager.default.removeItem(at: file) }
+        return try TextFile.read(file.path())
     }
 
     @Test func `a relative path falls back to the directory of the settings file`() throws {

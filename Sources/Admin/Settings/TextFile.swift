@@ -1,25 +1,29 @@
-/// Text files as editors save them.
+private import FoundationEssentials
+
+/// Text files as editors save them. The text has no byte order mark, and `\n` is its line ending.
 package enum TextFile {
-    /// The text without a byte order mark, and with `\n` as its line ending. UTF-16 needs its byte order mark.
+    /// Reads a regular file in UTF-8, or in UTF-16 with a byte order mark. The caller checks its size first.
+    package static func read(_ path: String) throws(SettingsError) -> String {
+        var encoding = String.Encoding.utf8
+        do {
+            return withLineFeeds(try String(contentsOfFile: path, usedEncoding: &encoding))
+        } catch {
+            throw SettingsError("cannot read \(path) as UTF-8, or as UTF-16 with a byte order mark: save it as UTF-8")
+        }
+    }
+
+    /// Decodes the UTF-8 of a pipe or of a file in a bundle.
     ///
     /// - Parameter name: for the error.
     package static func decode(_ bytes: [UInt8], name: String) throws(SettingsError) -> String {
-        let text: String?
-        if bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) {
-            let high = bytes[0] == 0xff ? 1 : 0
-            let units = stride(from: 2, to: bytes.count - 1, by: 2).map {
-                UInt16(bytes[$0 + high]) << 8 | UInt16(bytes[$0 + 1 - high])
-            }
-            text = bytes.count.isMultiple(of: 2) ? String(validating: units, as: UTF16.self) : nil
-        } else {
-            text = String(validating: bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0), as: UTF8.self)
+        guard let text = String(bytes: bytes, encoding: .utf8) else {
+            throw SettingsError("\(name) is not valid UTF-8: convert it to UTF-8")
         }
-        guard let text else {
-            let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-            let line = (lines.firstIndex { String(validating: $0, as: UTF8.self) == nil } ?? 0) + 1
-            throw SettingsError("\(name) is not valid UTF-8 in line \(line): save it as UTF-8")
-        }
-        return text.utf8.contains(UInt8(ascii: "\r")) ? String(text.map { $0 == "\r\n" ? "\n" : $0 }) : text
+        return withLineFeeds(text)
+    }
+
+    private static func withLineFeeds(_ text: String) -> String {
+        text.utf8.contains(UInt8(ascii: "\r")) ? text.replacing("\r\n", with: "\n") : text
     }
 
     /// The words of each line, up to one that starts with `#`.

@@ -71,8 +71,8 @@ struct WatchedFiles: Sendable {
                 guard let bytes = try WholeFile.read(path, bytesMax: CommandContext.accessFileBytesMax) else {
                     return .invalid(reason: "cannot read \(path): no such file")
                 }
-                // An editor may save an empty file with a byte order mark.
-                if (try? TextFile.decode(bytes, name: path))?.isEmpty == true { return .empty(path: path) }
+                // An editor may save an empty file with a byte order mark, which has up to three bytes.
+                if bytes.count <= 3, (try? TextFile.read(path))?.isEmpty == true { return .empty(path: path) }
                 digest = KeyHash.mix(digest) ^ KeyHash.hash(bytes)
             } catch {
                 return .invalid(reason: "\(error)")

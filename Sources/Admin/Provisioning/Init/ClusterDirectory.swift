@@ -221,10 +221,10 @@ struct ClusterDirectory {
 
     private func read(_ name: String) throws -> String {
         if let text = changed[name] { return text }
-        guard let bytes = try Files.bytes("\(path)/\(name)") else {
+        guard try Files.bytes("\(path)/\(name)") != nil else {
             throw CommandError(.usage, "\(path)/\(name) is missing: restore it; nothing was changed")
         }
-        return try TextFile.decode(bytes, name: "\(path)/\(name)")
+        return try TextFile.read("\(path)/\(name)")
     }
 
     private func certificate(_ file: File) throws -> Certificate {

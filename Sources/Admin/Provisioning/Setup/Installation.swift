@@ -123,8 +123,10 @@ struct Installation {
 
     /// The settings that the process has afterwards. Throws if it would not start with them.
     func settings(on host: HostFacts) throws -> NodeSettings {
-        let bytes = steps.last.flatMap { $0.action == .keep ? $0.present : $0.content } ?? []
-        return try instance.settings(TextFile.decode(bytes, name: instance.settingsPath), on: host)
+        let text = try steps.last.map {
+            try $0.action == .keep ? TextFile.read($0.path) : String(decoding: $0.content, as: UTF8.self)
+        }
+        return try instance.settings(text ?? "", on: host)
     }
 
     /// Throws if the data directory is that of a node with another key, which would never join the bundle's cluster.
