@@ -156,8 +156,8 @@ let package = Package(
         pure(
             "Tools/Simulation",
             [
-                "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog", "Membership",
-                "MemcacheProtocol", "PeerProtocol", "Raft", "SimulationSupport", "SliceTable", deque,
+                "Accounts", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "ClusterLog", "Leases",
+                "Membership", "MemcacheProtocol", "PeerProtocol", "Raft", "SimulationSupport", "SliceTable", deque,
             ],
             // Its world is objects that know each other. To check each access at run time takes a twelfth of a run.
             [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]

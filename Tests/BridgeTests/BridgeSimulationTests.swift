@@ -22,7 +22,6 @@ import Testing
 
     static let controls = [
         Control(\.deletesAtSource, .stale),
-        Control(\.addsBeforeDeleting, .lost),
         Control(\.movesOneAtATime, .stale, from: 20),
         Control(\.distrustsMisses, .stale, from: 19),
         Control(\.confirmsWithoutDeleting, .lost),

@@ -35,10 +35,10 @@ import Testing
         try run(.faulty(seed: seed, shards: shards), reaching: Self.common + faults)
     }
 
-    @Test(arguments: [(0, "is there, and"), (1, "are counted"), (2, "is lost")])
+    @Test(arguments: [(0, "are counted"), (1, "is lost")])
     func `the comparison fails without a rule`(rule: Int, symptom: String) {
-        var scenario = rule == 2 ? DiskModelRun.Scenario.faulty(seed: 21, shards: 1) : .roomy(seed: 21, shards: 1)
-        scenario.rules = .without([\.copiesOnlyLiveRecords, \.countsStubsInSlices, \.reportsUnreadableItems][rule])
+        var scenario = rule == 1 ? DiskModelRun.Scenario.faulty(seed: 21, shards: 1) : .roomy(seed: 21, shards: 1)
+        scenario.rules = .without([\.countsStubsInSlices, \.reportsUnreadableItems][rule])
         let error = #expect(throws: DiskModelRun.Mismatch.self) { try DiskModelRun(scenario).run() }
         #expect(error?.description.contains(symptom) == true, "\(String(describing: error))")
     }

@@ -65,14 +65,11 @@ import Testing
 
     @Test(arguments: [year, -year], 1...3)
     func `steps of all wall clocks do not move the time`(step: Int64, count: Int) {
-        for isSteady in [true, false] {
-            var voters = Voters(Array(repeating: 0, count: count))
-            voters.rules = isSteady ? .all : .without(\.keepsSteadyClock)
-            voters.run(rounds: 2)
-            voters.errors = voters.errors.map { _ in step }
-            voters.run(rounds: 30)
-            #expect(voters.offsets.allSatisfy { $0 == (isSteady ? 0 : step) })
-        }
+        var voters = Voters(Array(repeating: 0, count: count))
+        voters.run(rounds: 2)
+        voters.errors = voters.errors.map { _ in step }
+        voters.run(rounds: 30)
+        #expect(voters.offsets.allSatisfy { $0 == 0 })
     }
 
     @Test(arguments: [year, -year], 2...3)

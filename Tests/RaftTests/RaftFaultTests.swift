@@ -19,7 +19,6 @@ import Testing
         (.without(\.storesEntriesFirst), "entries on disk"),
         (.without(\.needsCompleteCandidate), "complete candidates"),
         (.without(\.matchesLogs), "matching logs"),
-        (.without(\.needsBothQuorums), "majorities of both lists"), (.without(\.usesJointConsensus), "the joint step"),
     ])
     func `switching off a rule breaks an invariant`(rule: RaftRules, name: String) {
         for seed in 1...200 as ClosedRange<UInt64> {
@@ -48,26 +47,10 @@ import Testing
         #expect(times.count { $0 < 5000 } >= 8 && !times.contains(.max), "\(times)")
     }
 
-    @Test(arguments: [200, 2000] as [UInt64])
-    func `without the rules for slow disks no leader is elected`(syncMilliseconds: UInt64) {
-        let isNoticed = (1...10 as ClosedRange<UInt64>).contains { seed in
-            var scenario = SlowDiskScenario(
-                seed: seed,
-                rules: .without(\.allowsForSlowDisks),
-                syncMilliseconds: syncMilliseconds
-            )
-            return scenario.run() == "no leader after the faults"
-        }
-        #expect(isNoticed)
-    }
-
-    @Test func `voters with and without the rules for slow disks work together`() {
-        for seed in 1...50 as ClosedRange<UInt64> {
-            var simulation = RaftSimulation(seed: seed)
-            for index in 0...Int(seed % 2) { simulation.setRules(.without(\.allowsForSlowDisks), at: index) }
-            let breach = simulation.run()
-            #expect(breach == nil, "seed \(seed)")
-        }
+    @Test func `the scenario fails if no sync ends`() {
+        var scenario = SlowDiskScenario(seed: 1, syncMilliseconds: 200)
+        scenario.hangDisks()
+        #expect(scenario.run() == "no leader after the faults")
     }
 
     /// Random seeds rarely reach this case, so it is scripted (figure 3.7 of the Raft dissertation).

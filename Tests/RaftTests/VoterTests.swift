@@ -40,6 +40,23 @@ import Testing
         #expect(course.raft.commitIndex == 4 && course.raft.jointCommitted == nil && course.raft.isLeader)
     }
 
+    /// The voters 1, 2 and 3 become 1, 4 and 5.
+    @Test(arguments: [([2, 3], 4), ([4, 5], 2)] as [([UInt64], UInt64)])
+    func `while the voters change, a quorum of one list commits nothing`(oneList: [UInt64], other: UInt64) {
+        var course = RaftCourse.leading(1...3)
+        course.raft.updateLearners(ids(4, 5), now: course.now)
+        for follower in 2...5 as ClosedRange<UInt64> {
+            _ = course.receive(.appended(received: 2, stored: 2), from: follower)
+        }
+        let voters = ids(1, 4, 5)
+        #expect(course.act { $0.changeVoters(to: voters, now: $1, effects: &$2) }.0 == nil)
+        _ = course.stored()
+        for follower in oneList { _ = course.receive(.appended(received: 3, stored: 3), from: follower) }
+        #expect(course.raft.commitIndex == 2)
+        _ = course.receive(.appended(received: 3, stored: 3), from: other)
+        #expect(course.raft.commitIndex == 3)
+    }
+
     @Test func `a learner that started empty is promoted only when it can vote`() {
         var leader = RaftCourse.leading(1...1)
         leader.raft.updateLearners(ids(2), now: leader.now)

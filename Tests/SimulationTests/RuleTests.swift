@@ -1,4 +1,5 @@
 import CacheNode
+import ClusterControl
 import ClusterCore
 import PeerProtocol
 import TestSupport
@@ -6,7 +7,7 @@ import Testing
 
 @testable import Simulation
 
-/// Switches off rules of the control plane. The named invariant must break without its rule, and hold with it.
+/// The checks of the control plane must fail with a fault, and pass without it.
 @Suite struct RuleTests {
     private func failures(_ rules: ReplicationRules, _ nodes: Int = 4, _ body: (World) -> Void) -> [String] {
         var options = WorldOptions(seed: 81)
@@ -20,11 +21,18 @@ import Testing
     }
 
     @Test(.slow, arguments: [false, true])
-    func `without an order by id, rings of one hash have other owners`(_ isOff: Bool) {
-        let failures = failures(isOff ? .without(\.ordersRingByID) : .all) { world in
-            _ = world.run(atMostMilliseconds: 5000) { !world.failures.isEmpty }
+    func `rings with one hash and different owners are noticed`(_ isReversed: Bool) {
+        let failures = failures(.all) { world in
+            world.settle(within: 30_000)
+            guard let topology = world.runningMembers.first?.control.topology else { return world.fail("no node runs") }
+            let names = Dictionary(uniqueKeysWithValues: topology.peers.map { ($0.number, $0.nodeGeneration.node) })
+            let owners = World.owners(isReversed ? topology.desired.reversed() : topology.desired, names)
+            // The monitor compares every node anew, with a node that has reported these owners.
+            world.monitor.rings[topology.ringHash] = owners.map { ($0, "another node") }
+            world.monitor.topologies.removeAll()
+            world.run(milliseconds: 500)
         }
-        #expect(failures.contains { $0.contains("A6") } == isOff, "\(failures)")
+        #expect(isReversed ? failures.contains(where: Invariant.equalRings.isBroken) : failures.isEmpty, "\(failures)")
     }
 
     @Test(.slow, arguments: [false, true])

@@ -129,7 +129,7 @@ extension SliceSearch {
         guard node.servingState.servingEpoch > 0 else { return }
         if node.hasLease, view.isPrimary, !node.isPending, world.budget.writes > 0 {
             let replicas = node.servingState.awaitedReplicas(view).slots
-            let mayAnswer = replicas.count == 1 || !rules.onlySoleReplicaReplies
+            let mayAnswer = replicas.count == 1 || !replyRules.onlySoleReplicaReplies
             for answerer in [0] + (mayAnswer ? replicas.map { UInt8($0) + 1 } : []) {
                 let name = "n\(index) takes write \(world.lastWrite + 1)"
                 step(world, answerer == 0 ? name : "\(name), which n\(answerer - 1) is to answer") { world in
@@ -171,7 +171,7 @@ extension SliceSearch {
                 world.seen = max(world.seen, node.content)
             }
         }
-        if node.hasLease, !node.isPending || !rules.showsOnlyAcknowledged { read(world, index, node) }
+        if node.hasLease, !node.isPending || !replyRules.showsOnlyAcknowledged { read(world, index, node) }
         if !node.isPending, node.servingState.mayRelease(view), let nextPrimary = view.row.primary {
             for isLost in [false, true] where !isLost || world.budget.lostWords > 0 {
                 step(world, isCalm: !isLost, "n\(index) lets go\(isLost ? ", and its word is lost" : "")") { world in

@@ -19,6 +19,7 @@ struct SliceSearch {
 
     let rules: SliceRules
     let readRules: ReplicationRules
+    let replyRules: ReplyRules
     /// Tables and entries by number, so that worlds are small.
     var tables: [SliceTable] = []
     var tableNumbers: [SliceTable: UInt16] = [:]
@@ -35,9 +36,10 @@ struct SliceSearch {
     var isTelling = false
     var harm: String?
 
-    init(rules: SliceRules = .all, readRules: ReplicationRules = .all) {
+    init(rules: SliceRules = .all, readRules: ReplicationRules = .all, replyRules: ReplyRules = .all) {
         self.rules = rules
         self.readRules = readRules
+        self.replyRules = replyRules
     }
 
     // MARK: The search

@@ -57,8 +57,6 @@ import Testing
             (.without(\.clearsAtEmptyStart), 2, Budget(writes: 1, crashes: 1, drops: 1)),
             (.without(\.ignoresOldStreams), 2, Budget(writes: 1, falseEnds: 1, drops: 1)),
             (.without(\.ignoresEarlierPrimaries), 3, Budget(writes: 1, crashes: 1, falseEnds: 1, drops: 0)),
-            (.without(\.showsOnlyAcknowledged), 2, Budget(writes: 1, crashes: 1, drops: 0)),
-            (.without(\.onlySoleReplicaReplies), 3, Budget(writes: 1, crashes: 1, drops: 0)),
         ]
     )
     func `without a rule there is harm`(rule: SliceRules, ownerCount: Int, budget: Budget) throws {
@@ -68,6 +66,18 @@ import Testing
         print((["without \(rule.name):"] + result.way).joined(separator: "\n  "), "\n  => \(harm)")
         // With the rule switched on, the same search must find no violation.
         if !Self.isOptimized { return }
+        search = SliceSearch()
+        #expect(search.run(budget, ownerCount: ownerCount).harm == nil)
+    }
+
+    @Test(
+        .slow,
+        arguments: [(ReplyRules.without(\.showsOnlyAcknowledged), 2), (.without(\.onlySoleReplicaReplies), 3)]
+    )
+    func `a reply needs each of its rules`(rules: ReplyRules, ownerCount: Int) {
+        let budget = Budget(writes: 1, crashes: 1, drops: 0)
+        var search = SliceSearch(replyRules: rules)
+        #expect(search.run(budget, ownerCount: ownerCount).harm != nil)
         search = SliceSearch()
         #expect(search.run(budget, ownerCount: ownerCount).harm == nil)
     }

@@ -42,11 +42,9 @@ package struct SilenceWatch: Sendable {
     package mutating func advance(to now: Instant, voters: VoterLists, leader: NodeID?) {
         let elapsed = now.nanoseconds(since: advanced)
         advanced = max(advanced, now)
-        if !rules.discountsVoterPauses {
-            countedNanoseconds += elapsed
-        } else if isInTouch(voters, leader, now) {
-            countedNanoseconds += min(elapsed, configuration.stepMillisecondsMax * 1_000_000)
-        }
+        guard isInTouch(voters, leader, now) || !rules.discountsVoterPauses else { return }
+        let stepMax = rules.discountsVoterPauses ? configuration.stepMillisecondsMax * 1_000_000 : .max
+        countedNanoseconds += min(elapsed, stepMax)
     }
 
     /// Starts measuring the silence of a generation, unless it is known already.

@@ -3,9 +3,6 @@ package import ClusterCore
 extension Raft {
     // MARK: Standing for election
 
-    /// False only in the simulator's controls.
-    var allowsForSlowDisks: Bool { rules.allowsForSlowDisks }
-
     mutating func resetElectionDeadline(_ now: Instant) {
         setElectionDeadline(now.advanced(byMilliseconds: drawElectionTimeout()), now: now)
     }
@@ -18,7 +15,7 @@ extension Raft {
 
     /// A node with a slow disk waits one more election timeout, so that a faster node wins if there is one.
     private mutating func setElectionDeadline(_ deadline: Instant, now: Instant) {
-        let isSlow = allowsForSlowDisks && syncMilliseconds(now: now) >= configuration.electionTimeoutLeastMilliseconds
+        let isSlow = syncMilliseconds(now: now) >= configuration.electionTimeoutLeastMilliseconds
         electionDeadline = deadline.advanced(byMilliseconds: isSlow ? drawElectionTimeout() : 0)
     }
 
@@ -44,7 +41,7 @@ extension Raft {
     /// The election timeout has passed: asks for pre-votes. Votes of the current term still count if they arrive.
     mutating func standForElection(_ now: Instant, effects: inout [RaftEffect]) {
         // The log must be on disk before `startTerm`, and a node whose disk hangs must not disturb the others.
-        if allowsForSlowDisks, disk.writingSince != nil {
+        if disk.writingSince != nil {
             standSoon(now)
             return
         }
@@ -52,7 +49,7 @@ extension Raft {
         if isDiskLate(now) { return }
         leaderHeard = nil
         var candidate = Candidate(preVotes: [])
-        if allowsForSlowDisks, case .candidate(let earlier) = role { candidate.votes = earlier.votes }
+        if case .candidate(let earlier) = role { candidate.votes = earlier.votes }
         role = .candidate(candidate)
         sendVoteRequests(isPreVote: true, isHandoff: false, effects: &effects)
         receiveVote(isPreVote: true, from: id, now: now, effects: &effects)
@@ -61,7 +58,7 @@ extension Raft {
     /// The leader asks this node to take over.
     mutating func receiveHandoff(_ now: Instant, effects: inout [RaftEffect]) {
         guard mayLead, !isLeader else { return }
-        if disk.storedIndex >= log.lastIndex || !allowsForSlowDisks {
+        if disk.storedIndex >= log.lastIndex {
             startTerm(isHandoff: true, now: now, effects: &effects)
         } else if case .follower(var follower) = role {
             follower.takeOverIndex = log.lastIndex
@@ -77,14 +74,12 @@ extension Raft {
         leaderHeard = nil
         resetElectionDeadline(now)
         ballot = Ballot(term: term + 1, vote: id)
-        role = .candidate(Candidate(votes: [], isHandoff: isHandoff))
-        guard allowsForSlowDisks else { return }
+        role = .candidate(Candidate(votes: []))
         precondition(
             disk.storedIndex >= log.lastIndex,
             "a candidate has stored \(disk.storedIndex) of \(log.lastIndex)"
         )
         sendVoteRequests(isPreVote: false, isHandoff: isHandoff, effects: &effects)
-        if !rules.storesVoteFirst { receiveVote(isPreVote: false, from: id, now: now, effects: &effects) }
     }
 
     private func sendVoteRequests(isPreVote: Bool, isHandoff: Bool, effects: inout [RaftEffect]) {
@@ -114,13 +109,7 @@ extension Raft {
 
     /// Whether those nodes are a quorum of the newest voter lists.
     func isQuorum(_ isIncluded: (NodeID) -> Bool) -> Bool {
-        countedVoters.isQuorum(isIncluded)
-    }
-
-    /// The lists of which majorities are needed.
-    var countedVoters: VoterLists {
-        if !rules.needsBothQuorums, let next = newestVoters.next { return VoterLists(next) }
-        return newestVoters
+        newestVoters.isQuorum(isIncluded)
     }
 
     // MARK: Voting
@@ -137,12 +126,11 @@ extension Raft {
             return
         }
         if request.isPreVote {
-            if allowsForSlowDisks, isVoteInFlight(now) { return }
+            if isVoteInFlight(now) { return }
             send(.voteReply(isPreVote: true, isGranted: true), to: candidate, effects: &effects)
             return
         }
-        if !rules.votesOncePerTerm, !isLeader { ballot.vote = candidate }
-        guard ballot.vote == nil || ballot.vote == candidate else { return }
+        guard ballot.vote == nil || ballot.vote == candidate || (!rules.votesOncePerTerm && !isLeader) else { return }
         ballot.vote = candidate
         resetElectionDeadline(now)
         if disk.ballot == ballot || !rules.storesVoteFirst { confirmVote(effects: &effects) }
@@ -166,13 +154,10 @@ extension Raft {
         guard let vote = ballot.vote else { return }
         voteStored = now
         // The time that the sync took does not count against the election.
-        if allowsForSlowDisks, leader == nil { resetElectionDeadline(now) }
+        if leader == nil { resetElectionDeadline(now) }
         if vote != id {
             confirmVote(effects: &effects)
         } else if case .candidate(let candidate) = role, candidate.votes != nil {
-            if !allowsForSlowDisks {
-                sendVoteRequests(isPreVote: false, isHandoff: candidate.isHandoff, effects: &effects)
-            }
             receiveVote(isPreVote: false, from: id, now: now, effects: &effects)
         }
     }

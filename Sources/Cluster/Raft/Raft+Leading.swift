@@ -74,7 +74,7 @@ extension Raft {
 
     /// The time at which the leader has had no answer from a quorum for too long.
     private func quorumDeadline(of leader: Leader) -> Instant {
-        let heard = countedVoters.quorumValue { $0 == id ? .distantFuture : leader[$0]?.heard ?? leader.nextHeartbeat }
+        let heard = newestVoters.quorumValue { $0 == id ? .distantFuture : leader[$0]?.heard ?? leader.nextHeartbeat }
         return (heard ?? .distantFuture).advanced(byMilliseconds: configuration.electionTimeoutMostMilliseconds)
     }
 
@@ -88,7 +88,7 @@ extension Raft {
             leader.successor = nil
             role = .leader(leader)
             // A leader that cannot continue steps down, even though the transfer failed.
-            let isTooSlow = isDiskLate(now) && (!allowsForSlowDisks || fasterVoter(leader, now: now) != nil)
+            let isTooSlow = isDiskLate(now) && fasterVoter(leader, now: now) != nil
             if disk.hasFailed || isTooSlow || isRemoved {
                 follow(nil, now: now)
                 return
@@ -97,11 +97,7 @@ extension Raft {
         if leader.successor == nil, leader.nextDiskCheck <= now, isDiskLate(now) {
             leader.nextDiskCheck = now.advanced(byMilliseconds: configuration.diskTimeoutMilliseconds)
             role = .leader(leader)
-            if !allowsForSlowDisks {
-                handOff(to: nil, now: now, effects: &effects)
-            } else if let faster = fasterVoter(leader, now: now) {
-                handOff(to: faster, now: now, effects: &effects)
-            }
+            if let faster = fasterVoter(leader, now: now) { handOff(to: faster, now: now, effects: &effects) }
         }
         sendHeartbeats(now, effects: &effects)
     }
@@ -250,7 +246,7 @@ extension Raft {
     /// still be outvoted by a candidate that has a newer one (section 3.6.2 of the dissertation).
     mutating func commitStored(_ now: Instant, effects: inout [RaftEffect]) {
         guard case .leader(let leader) = role else { return }
-        let stored = countedVoters.quorumValue { $0 == id ? disk.storedIndex : leader[$0]?.storedIndex ?? 0 }
+        let stored = newestVoters.quorumValue { $0 == id ? disk.storedIndex : leader[$0]?.storedIndex ?? 0 }
         guard let stored, stored > commitIndex else { return }
         guard log.term(at: stored) == term || !rules.commitsOwnTermOnly else { return }
         commit(through: stored, effects: &effects)

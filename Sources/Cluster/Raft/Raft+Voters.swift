@@ -40,7 +40,7 @@ extension Raft {
         let silent = next.filter { $0 != id && !isFollowing($0, leader: leader, now: now) }
         if let voter = silent.first(where: { !lists.current.contains($0) }) { return .notFollowing(voter) }
         if let voter = silent.first, silent.count * 2 >= next.count { return .notFollowing(voter) }
-        appendOwn(.voters(rules.usesJointConsensus ? lists : VoterLists(next)), now: now, effects: &effects)
+        appendOwn(.voters(lists), now: now, effects: &effects)
         finish(now, effects: &effects)
         return nil
     }

@@ -59,7 +59,6 @@ package struct Raft: Sendable {
         /// The nodes that voted for this node in this term; itself only once that vote is on disk. Nil unless it has
         /// been a candidate ever since it started the term: a node must not win the same term twice.
         var votes: [NodeID]?
-        var isHandoff = false
     }
 
     package let id: NodeID

@@ -14,13 +14,6 @@ package struct RaftRules: RuleSet {
     package var commitsOwnTermOnly = true
     /// Entries are accepted only if the entry before them matches.
     package var matchesLogs = true
-    /// While the voters change, both lists need a quorum.
-    package var needsBothQuorums = true
-    /// The voters change through a step in which both lists count.
-    package var usesJointConsensus = true
-    /// Elections allow for sync times: a candidate asks for votes while it syncs its own, the election timeout adapts,
-    /// and a leader with a slow disk resigns only for a faster voter.
-    package var allowsForSlowDisks = true
     /// A voter that is fenced and does not return loses its vote within seconds.
     package var movesVotesOfFailedMembers = true
     /// So does a voter that is quarantined or cannot write the log.

@@ -20,12 +20,8 @@ package struct SliceRules: RuleSet {
     package var clearsAtEmptyStart = true
     /// A replica ignores streams from before the slice started empty.
     package var ignoresOldStreams = true
-    /// A reply shows only writes that all replicas have.
-    package var showsOnlyAcknowledged = true
     /// A node that resyncs others ignores the writes of an earlier primary.
     package var ignoresEarlierPrimaries = true
-    /// A replica replies to the client only if it is the only replica.
-    package var onlySoleReplicaReplies = true
 
     package init() {}
 }

@@ -143,7 +143,6 @@ package struct ClusterClock: Sendable {
     private mutating func acceptWallClock() {
         wallOrigin = wall.origin
         if rules.detectsPauses { setting.wallOriginMax = wall.origin + Self.pauseMilliseconds }
-        if !rules.keepsSteadyClock { setting.origin = wall.origin }
     }
 
     /// Pauses the time while it is a little before the checkpoint. If it is far before, `KeptStore` discards items instead.
@@ -164,8 +163,7 @@ package struct ClusterClock: Sendable {
 
     /// Takes the stamp of another voter, which arrived at the last reading.
     package mutating func hear(_ stamp: ClockStamp, from node: NodeID, voters: Voters, leaseUntil: Instant) -> Action {
-        guard rules.keepsSteadyClock, (1..<Self.timeMax).contains(stamp.ownMilliseconds),
-            stamp.clusterMilliseconds < Self.timeMax
+        guard (1..<Self.timeMax).contains(stamp.ownMilliseconds), stamp.clusterMilliseconds < Self.timeMax
         else { return .none }
         if leaseUntil.nanoseconds > 0 { hasServed = true }
         let instant = wall.instant

@@ -99,7 +99,6 @@ package struct ControlPlane: ~Copyable {
         configuration.log.clusterRules = configuration.rules
         configuration.log.leases.leaseMilliseconds = configuration.replication.leaseMilliseconds
         configuration.log.leases.fenceDelayMilliseconds = configuration.replication.fenceDelayMilliseconds
-        if !configuration.rules.allowsForSlewing { configuration.log.leases.driftPermille = 2 }
         self.configuration = configuration
         commonDigests = CommonSettings.digests(of: configuration.changeable)
         journal = MembershipJournal(entriesMax: configuration.membershipEventsMax)
@@ -396,9 +395,6 @@ package struct ControlPlane: ~Copyable {
             let action = replication.checkLease(isGranted: until > call.now.instant, isPublished: wasValid)
             if case .confirm(let number) = action { call.send(.confirm(number)) }
             if action != .publish { until = Instant(nanoseconds: 0) }
-        }
-        if !configuration.replication.rules.needsLease, wasValid || until > call.now.instant {
-            until = .distantFuture
         }
         // Keep the end of an expired lease, so that a later check still sees which replies it covered.
         if until <= call.now.instant { until = min(leaseUntil, call.now.instant) }

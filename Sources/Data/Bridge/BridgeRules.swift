@@ -4,8 +4,6 @@ import ClusterCore
 package struct BridgeRules: RuleSet {
     /// A move ends with a delete at the source.
     package var deletesAtSource = true
-    /// That delete waits until the target has the item.
-    package var addsBeforeDeleting = true
     /// Requests for a key that is moving wait for that move.
     package var movesOneAtATime = true
     /// A write does not rely on a miss at the source.

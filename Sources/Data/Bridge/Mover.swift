@@ -128,7 +128,6 @@ final class Mover {
             return delete(move)
         }
         if isStopped { return fail(move, at: target, "it does not reply") }
-        if !context.rules.addsBeforeDeleting { source.send(.delete(move.key)) { _ in } }
         let (digest, seconds) = (item.digest, item.secondsLeft ?? context.configuration.assumedSeconds ?? 0)
         target.send(.add(move.key, item, exptime: exptime)) { [self] reply in
             switch reply {

@@ -19,7 +19,7 @@ package struct RaftSimulation {
         var deadline = Instant.distantFuture
         /// Added to each write, also after the other faults have ended.
         var syncDelayMilliseconds: UInt64 = 0
-        var rules: RaftRules
+        let rules: RaftRules
     }
 
     enum Event {
@@ -218,12 +218,6 @@ package struct RaftSimulation {
 
     /// Makes each later write of a node take that much longer.
     mutating func delaySyncs(at index: Int, byMilliseconds delay: UInt64) { nodes[index].syncDelayMilliseconds = delay }
-
-    /// Switches rules off at one node only, so that it behaves like an older program.
-    package mutating func setRules(_ rules: RaftRules, at index: Int) {
-        nodes[index].rules = rules
-        nodes[index].raft?.rules = rules
-    }
 
     private mutating func bringToDisk(_ write: LogWrite, at index: Int) {
         nodes[index].disk.apply(write)

@@ -1,5 +1,5 @@
 import ClusterCore
-package import Raft
+import Raft
 
 /// Checks that the log stays safe and live while syncs take up to 2 s on all or some nodes.
 ///
@@ -15,8 +15,8 @@ package struct SlowDiskScenario {
     package private(set) var failoverMilliseconds: UInt64?
 
     /// - Parameter syncMilliseconds: the sync time of every node; nil draws one for each.
-    package init(seed: UInt64, rules: RaftRules = .all, syncMilliseconds: UInt64? = nil) {
-        simulation = RaftSimulation(seed: seed, rules: rules)
+    package init(seed: UInt64, syncMilliseconds: UInt64? = nil) {
+        simulation = RaftSimulation(seed: seed)
         let common = syncMilliseconds ?? (simulation.chance(40) ? drawSyncTime() : nil)
         for index in simulation.nodes.indices {
             let delay = common ?? (simulation.chance(40) ? 0 : drawSyncTime())
@@ -25,6 +25,11 @@ package struct SlowDiskScenario {
         }
         // Elections must have a chance to finish between faults.
         simulation.faultMilliseconds += slowest / 8
+    }
+
+    /// Makes all syncs outlast the run without extending its deadlines, to show that a missed deadline is noticed.
+    package mutating func hangDisks() {
+        for index in simulation.nodes.indices { simulation.delaySyncs(at: index, byMilliseconds: 3_600_000) }
     }
 
     private mutating func drawSyncTime() -> UInt64 {

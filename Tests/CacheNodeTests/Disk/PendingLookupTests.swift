@@ -101,15 +101,14 @@ import Testing
         #expect(rig.isIdle)
     }
 
-    @Test(arguments: [false, true])
-    func `a read that joins after a set does not get the old value`(isOff: Bool) {
-        let rig = Rig { if isOff { $0.rules = .without(\.repeatsPendingLookups) } }
+    @Test func `a read that joins after a set does not get the old value`() {
+        let rig = Rig()
         rig.reader.send("get a\r\n")
         rig.replace(with: "new")
         #expect(rig.other.ask("get a\r\n") == "")
         rig.wake()
-        if !isOff { rig.wake() }
-        #expect(rig.other.take() == (isOff ? old : "VALUE a 0 3\r\nnew\r\nEND\r\n"))
+        rig.wake()
+        #expect(rig.other.take() == "VALUE a 0 3\r\nnew\r\nEND\r\n")
     }
 
     @Test func `a read whose slice has moved goes to the new primary`() throws {
@@ -212,16 +211,12 @@ import Testing
         #expect(rig.reader.take() == "" && rig.isIdle)
     }
 
-    @Test(arguments: [false, true])
-    func `a forwarded read beyond the budget waits at its coordinator`(isOff: Bool) throws {
-        let rig = Rig {
-            $0.buffers = BufferLimits(workerBytes: 16 * WaitTable.waiterBytes)
-            if isOff { $0.rules = .without(\.limitsDelayReads) }
-        }
+    @Test func `a forwarded read beyond the budget waits at its coordinator`() throws {
+        let rig = Rig { $0.buffers = BufferLimits(workerBytes: 16 * WaitTable.waiterBytes) }
         rig.forwardRead()
         rig.forwardRead()
         #expect(rig.reader.ask("get a\r\n") == "")
-        #expect(try rig.takeResponses() == [isOff ? "miss" : "notPrimary"])
+        #expect(try rig.takeResponses() == ["notPrimary"])
         #expect(rig.statistics.lookupOverflows == 1)
         rig.wake()
         #expect(rig.reader.take() == old)

@@ -34,8 +34,6 @@ package struct ClusterRules: RuleSet {
     package var writingSideWins = true
     /// The leader finalizes an upgrade only if every member supports it.
     package var finalizeAwaitsMembers = true
-    /// Expiry follows the cluster time, not each node's wall clock.
-    package var keepsSteadyClock = true
     /// A pause during which the monotonic clock stopped voids the lease.
     package var detectsPauses = true
     /// A voter counts a node's silence only while it runs itself and is in touch with a quorum.
@@ -46,8 +44,6 @@ package struct ClusterRules: RuleSet {
     package var replacesSilentLogSource = true
     /// A draining voter does not count voters that have just left or stopped towards the remaining quorum.
     package var discountsDepartedVoters = true
-    /// Leases allow for clock slewing, not only for crystal drift.
-    package var allowsForSlewing = true
     /// A write that is retried after its slice restarted empty gets an error.
     package var failsUnknownWrites = true
     /// A store serves nothing after its checkpoint.
@@ -124,8 +120,6 @@ package struct ClusterRules: RuleSet {
     package var serviceAwaitsOutageReview = true
     /// That flush spares sessions.
     package var outageFlushSparesSessions = true
-    /// A loss of the quorum that is no longer than a failover is no outage.
-    package var ignoresShortOutages = true
     /// Absent members count as having lost their memory if another has returned empty.
     package var countsAbsentMembersAsLost = true
     /// They do not count otherwise.

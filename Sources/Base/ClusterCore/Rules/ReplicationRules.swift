@@ -4,8 +4,6 @@ package struct ReplicationRules: RuleSet {
     package var awaitsReplicas = true
     /// A read that returns an unreplicated write waits for the replicas too.
     package var readsAwaitReplicas = true
-    /// A node stops serving when its lease expires.
-    package var needsLease = true
     /// A write that was sent in an earlier epoch of its slice is refused.
     package var refusesLateWrites = true
     /// A retried request is not executed again.
@@ -79,8 +77,6 @@ package struct ReplicationRules: RuleSet {
     package var queuesQuietWrites = true
     /// A client's write waits for its earlier reads of the slice, which may be repeated.
     package var writesAwaitReads = true
-    /// A read that has waited for its item is executed again, not answered with what was found before the wait.
-    package var repeatsPendingLookups = true
     /// A primary adds no large values to a link that has a backlog.
     package var boundsLinkBacklog = true
     /// A node that regains its lease serves only when its shards have carried out all earlier commands.
@@ -103,8 +99,6 @@ package struct ReplicationRules: RuleSet {
     package var repeatsAccessHints = true
     /// A drain ends only when other nodes have all of the node's slices.
     package var drainsCompletely = true
-    /// The ring orders its members by id, not by when this node met them.
-    package var ordersRingByID = true
 
     // MARK: Outages
 
@@ -126,8 +120,6 @@ package struct ReplicationRules: RuleSet {
 
     // MARK: The disk tier
 
-    /// A read for which a worker has no room waits at its coordinator. It does not miss.
-    package var limitsDelayReads = true
     /// The timeout of a disk read counts from when the device got it, not from when it was queued.
     package var timesOnlyTheDevice = true
     /// Another process's write does not wait for the disk at the primary. It is returned once its item is in memory.
@@ -144,8 +136,6 @@ package struct ReplicationRules: RuleSet {
     package var stubsHaveUniqueHashes = true
     /// A slice's count includes its items on disk.
     package var countsStubsInSlices = true
-    /// The disk's cleaner copies a record only if a stub points to it.
-    package var copiesOnlyLiveRecords = true
     /// A record must have been written for the place at which it is read.
     package var checksRecordPositions = true
     /// A slice that was recovered from the disk has a watermark that equals no other.
@@ -161,7 +151,7 @@ package struct ReplicationRules: RuleSet {
 
     // MARK: The near cache
 
-    /// A validator derives from the item's version, not from its CAS unique.
+    /// A validator changes with the item's version.
     package var validatesVersions = true
     /// A validator changes with the slice's epoch.
     package var validatesEpochs = true
@@ -169,16 +159,8 @@ package struct ReplicationRules: RuleSet {
     package var validatesPrimaries = true
     /// Only plain reads carry a validator.
     package var validatesPlainReadsOnly = true
-    /// All of a reply but the value comes from the node's response.
-    package var takesFactsFromNodes = true
-    /// A read is repeated if the entry that the node has confirmed is gone.
-    package var repeatsReadsOfLostEntries = true
     /// Concurrent reads of a large value fetch it once.
     package var sharesFetches = true
-    /// A read that has waited for a fetch sends its own request.
-    package var validatesAfterFetches = true
-    /// The key of an entry includes its tenant.
-    package var separatesNearTenants = true
 
     // MARK: Local reads
 
@@ -190,9 +172,7 @@ package struct ReplicationRules: RuleSet {
     package var confirmationsEndWaits = true
     /// A gateway uses a grant only under a lease.
     package var localReadsNeedLease = true
-    /// It counts the lease from the sending of its request.
-    package var leasesCountFromRequest = true
-    /// The node counts it a quarter longer, for the rates of the clocks.
+    /// The node counts the lease a quarter longer, for the rates of the clocks.
     package var leasesAllowClockRates = true
     /// The lease also ends by the gateway's wall clock, which runs on if the monotonic clock stops.
     package var leasesFollowWallClock = true
@@ -241,8 +221,6 @@ package struct ReplicationRules: RuleSet {
     package var resyncsCarryFlushRules = true
     /// A replica forgets the flushes that its primary's versions have not passed.
     package var forgetsForeignFlushes = true
-    /// Checkpoints and saved stores have the rules.
-    package var checkpointsFlushRules = true
     /// A record from the disk is checked against the rules.
     package var filtersDiskRecords = true
     /// A rule stays until the sweep has read the keys of the items on disk.
@@ -264,8 +242,6 @@ package struct ReplicationRules: RuleSet {
     package var refillsNeedSameService = true
     /// A refill is outdated if no primary has answered its miss.
     package var refillsNeedBounds = true
-    /// A refill may come through another connection of its client's address.
-    package var matchesMissesByAddress = true
     /// A refill lives for at most a second if it overlaps an outdated miss of its address.
     package var shortensOverlappedRefills = true
     /// A delete closes no miss.

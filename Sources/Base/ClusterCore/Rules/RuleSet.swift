@@ -1,6 +1,7 @@
 /// The rules of one layer, each a `Bool` that is true in every real node.
 ///
-/// A simulation or a test switches one rule off, to show that its checks notice.
+/// A simulation or a test switches one rule off, to show that its checks notice. A rule that is off may only skip code,
+/// such as a guard, a limit or a step. If a check needs a wrong implementation, the simulator injects the fault.
 package protocol RuleSet: Hashable, Sendable {
     /// Creates the set with every rule on.
     init()

@@ -104,7 +104,6 @@ extension ControlPlane {
             fresh.append(RingMember(id: record.id, weight: record.weight, zone: record.zone))
             freshNumbers.append(number)
         }
-        if !configuration.replication.rules.ordersRingByID { freshNumbers.sort { $0.value < $1.value } }
         let change = ring.follow(
             fresh,
             freshNumbers,

@@ -101,7 +101,7 @@ struct OutageReview: Sendable {
     /// - Parameter failoverMilliseconds: the longest failover; nil if no gap is to count as an outage.
     mutating func note(quorumUntil: Instant, failoverMilliseconds: UInt64?, policy: OutagePolicy, now: Now) {
         self.quorumUntil = quorumUntil
-        limitMilliseconds = failoverMilliseconds.map { rules.ignoresShortOutages ? $0 : 100 }
+        limitMilliseconds = failoverMilliseconds
         mayFlush = policy != .keep && rules.flushesAfterOutages
         if let (origin, isDated) = inherited, !isDated {
             let age = now.unixMilliseconds - min(now.unixMilliseconds, origin.clusterMilliseconds)

@@ -96,7 +96,7 @@ struct ClusterChoice {
                 strangers[seed].map { $0.node == node.nodeGeneration.node } ?? (node.cluster == seed)
             }
         }
-        let hasMost = rules.gatewaysFollowMostSeeds ? 2 * votes > total : votes > 0
+        let hasMost = votes > 0 && (2 * votes > total || !rules.gatewaysFollowMostSeeds)
         if isOpen {
             let against = voters.count { seed in
                 strangers[seed].map { other in !update.nodes.contains { $0.nodeGeneration.node == other.node } }

@@ -386,8 +386,10 @@ package struct ReplicationPlane: ~Copyable {
         pacer.noteReceived(bytes: receivedBytes, isCongested: isCongested, now: now)
         guard waitingCount > 0 else { return }
         isBusy = true
-        var allowance = pacer.allowance(requestedBytes: requestedBytes, now: now)
-        if !configuration.rules.resyncsWithinWindow { allowance = .max }
+        var allowance = Int.max
+        if configuration.rules.resyncsWithinWindow {
+            allowance = pacer.allowance(requestedBytes: requestedBytes, now: now)
+        }
         if let disk = shards.disk, disk.pressure(now: now) != .none { allowance = 0 }
         let first = firstShard
         for offset in 0..<shards.count {

@@ -272,24 +272,13 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 attempt(response.id, request, at: asked, &delegate, &turn)
             }
         }
-        if requests.waits.count > 0 { wakeReaders(by: reply, in: response, &delegate, turn.now) }
+        if requests.waits.count > 0 { wakeReaders(by: reply, in: response) }
     }
 
     @inline(never)
-    private mutating func wakeReaders(
-        by reply: PeerReply,
-        in response: ResponseFrame,
-        _ delegate: inout Delegate,
-        _ now: Now
-    ) {
+    private mutating func wakeReaders(by reply: PeerReply, in response: ResponseFrame) {
         if case .refillEnded(let hash) = reply { return requests.waits.wake(.refill(hash: hash)) }
-        let fetch = WaitReason.fetch(leader: response.id)
-        while !configuration.rules.validatesAfterFetches, case .hit = reply,
-            let row = requests.waits.first(of: fetch), case .request(let id) = requests.waits[row].waiter
-        {
-            requests.finish(id, ReplyView(response.head, value: response.value), .answered, &delegate, now.instant)
-        }
-        if near.isOn { requests.waits.wake(fetch) }
+        if near.isOn { requests.waits.wake(.fetch(leader: response.id)) }
     }
 
     /// Takes a reply that this node's shard has held back.
@@ -433,7 +422,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if unreserved > buffers.smallBytes, frame.allowanceBytes > 0 { return .deferred(valueBytes: valueBytes) }
         guard requests.waits.remote.bytes < buffers.pendingLookupBytes else {
             requests.statistics.lookupOverflows += 1
-            return frame.isRead && !rules.limitsDelayReads ? .miss() : .later
+            return .later
         }
         // If this node kept a write, it could run after its own retry and after later writes.
         let kept = frame.isRead || !rules.returnsDiskWrites ? frame.encoded : nil

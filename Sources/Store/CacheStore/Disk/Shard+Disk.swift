@@ -24,13 +24,6 @@ extension Shard {
         return view(record, slot)
     }
 
-    /// The same whatever has happened since, for the control of the rule `repeatsPendingLookups`.
-    package static func item(asReadIn record: DiskRecord) -> ItemView {
-        let item = record.item
-        let stub = Stub.Fields(hash: item.hash, version: item.version, expiry: 0, tenant: 0, range: item.range)
-        return record.view(stub, frequency: 0)
-    }
-
     func liveStub(_ hash: UInt64, _ now: Now) -> SlotPointer? {
         guard items.stubs.count > 0, let slot = items.locateStub(hash) else { return nil }
         return items.isDead(items.record(slot.pointee), hash, now) ? nil : slot
@@ -143,10 +136,7 @@ extension Shard {
 
     /// Applies the treatment to the item of a summary's entry. Returns the item if it must be copied.
     mutating func review(_ entry: Stub.Fields, _ treatment: RegionTreatment, now: Now) -> DiskItem? {
-        guard let disk = items.disk else { return nil }
-        guard let slot = items.locateStub(entry.hash, at: entry.range) else {
-            return disk.rules.copiesOnlyLiveRecords ? nil : disk.item(entry)
-        }
+        guard let disk = items.disk, let slot = items.locateStub(entry.hash, at: entry.range) else { return nil }
         releaseLimbo()
         if items.isDead(items.record(slot.pointee), entry.hash, now) {
             items.reap(slot, entry.hash, now)
@@ -166,11 +156,7 @@ extension Shard {
     ///
     /// - Parameter isAged: the item is kept because it was read, so it loses one read.
     mutating func rewrite(_ record: DiskRecord, isAged: Bool, now: Now) -> Bool {
-        guard let disk = items.disk else { return true }
-        guard let slot = locateStub(of: record.item) else {
-            if !disk.rules.copiesOnlyLiveRecords { _ = put(Self.item(asReadIn: record), now: now) }
-            return true
-        }
+        guard let disk = items.disk, let slot = locateStub(of: record.item) else { return true }
         switch move(record, at: slot, in: disk, now) {
         case nil: if isAged { age(slot) }
         case .busy: return false

@@ -49,9 +49,6 @@ public struct ShardImage: Sendable {
     var flushRules: [FlushRulesImage.Entry] = []
     var ledger = ReservationLedger()
 
-    /// For the control of the rule `checkpointsFlushRules`.
-    package mutating func removeFlushRules() { flushRules = [] }
-
     /// The optional fields.
     private enum Field: UInt8 {
         case flushRules = 1

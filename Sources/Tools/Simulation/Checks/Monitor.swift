@@ -214,7 +214,7 @@ extension World {
     }
 
     /// A hash of all owners by their ids; nil where one has none.
-    private static func owners(_ desired: [PeerNumber], _ names: [PeerNumber: NodeID]) -> UInt64? {
+    static func owners(_ desired: [PeerNumber], _ names: [PeerNumber: NodeID]) -> UInt64? {
         var sum: UInt64 = 0
         var last: (number: PeerNumber, id: NodeID)?
         for number in desired {

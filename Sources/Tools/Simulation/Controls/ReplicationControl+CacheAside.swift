@@ -21,7 +21,6 @@ extension ReplicationControl {
         ReplicationControl("flushesOutdateRefills", \.flushesOutdateRefills, .freshRows, .flush),
         ReplicationControl("refillsNeedSameService", \.refillsNeedSameService, .freshRows, .newPrimary),
         ReplicationControl("refillsNeedBounds", \.refillsNeedBounds, .freshRows, .missAtReplica),
-        ReplicationControl("matchesMissesByAddress", \.matchesMissesByAddress, .freshRows, .otherConnection),
         ReplicationControl("shortensOverlappedRefills", \.shortensOverlappedRefills, .freshRows, .swappedConnections),
         ReplicationControl("deletesLeaveMissesOpen", \.deletesLeaveMissesOpen, .freshRows, .lentConnection),
         ReplicationControl("doubtsAfterLostMisses", \.doubtsAfterLostMisses, .freshRows, .hotRestart),

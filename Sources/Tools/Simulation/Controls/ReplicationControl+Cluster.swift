@@ -130,12 +130,6 @@ extension ReplicationControl {
             in: "nodes=3 program=5 finalizeDelay=1000; crash n1; install n1 6; start n1; settle 60000; crash n2;"
                 + " install n2 6; start n2; settle 60000; crash n3; run 1000; start n3; run 4000; awaitVersion 5 0"
         ),
-        ReplicationControl(
-            "steadyClock",
-            NodeRules(cluster: .without(\.keepsSteadyClock)),
-            breaks: .survival,
-            in: "nodes=3 clients=40 varied=true; setClock n1 31536000000; run 1000; setClock n1 0; run 500"
-        ),
         // The partition keeps the news of its fencing from the node.
         ReplicationControl(
             "pauseDetection",
@@ -162,9 +156,10 @@ extension ReplicationControl {
             in: "nodes=4 orderedIDs=true partition=safe clients=0; stop n2; awaitEnd n2 5000; stop n3; run 2000; "
                 + "awaitService 3000"
         ),
+        // The leases allow for crystal drift only.
         ReplicationControl(
             "slewAllowance",
-            NodeRules(cluster: .without(\.allowsForSlewing)),
+            NodeRules(leaseDriftPermille: 2),
             breaks: .oneHolder,
             in: "nodes=3; slewClock n1 -83; run 1000; partition n1 | n2 n3; run 2000"
         ),
@@ -173,12 +168,6 @@ extension ReplicationControl {
             NodeRules(cluster: .without(\.failsUnknownWrites)),
             breaks: .nothingStale,
             like: "a write whose only copy is lost is not repeated"
-        ),
-        ReplicationControl(
-            "slowDiskElections",
-            NodeRules(raft: .without(\.allowsForSlowDisks)),
-            breaks: .service,
-            like: "elections with syncs of 200 ms"
         ),
         ReplicationControl(
             "checkpointEndsService",

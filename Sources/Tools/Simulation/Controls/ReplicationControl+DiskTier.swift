@@ -8,12 +8,6 @@ extension ReplicationControl {
 
     static let diskTier: [ReplicationControl] = [
         ReplicationControl(
-            "pendingLookupsAreRepeated",
-            NodeRules(.without(\.repeatsPendingLookups)),
-            breaks: .nothingStale,
-            in: "nodes=3 \(quietDisks); diskRace slowRead"
-        ),
-        ReplicationControl(
             "returnsDiskWrites",
             NodeRules(.without(\.returnsDiskWrites)),
             breaks: .nothingStale,
@@ -64,12 +58,6 @@ extension ReplicationControl {
             in: "nodes=5 \(quietDisks); diskRace emptyStartElsewhere"
         ),
         ReplicationControl(
-            "copiesOnlyLiveRecords",
-            NodeRules(.without(\.copiesOnlyLiveRecords)),
-            breaks: .nothingStale,
-            in: "nodes=1 replicas=0 clients=12 values=1000 disk=16 diskAfter=50; run 500"
-        ),
-        ReplicationControl(
             "checksRecordPositions",
             NodeRules(.without(\.checksRecordPositions)),
             breaks: .nothingStale,
@@ -113,12 +101,6 @@ extension ReplicationControl {
             NodeRules(.without(\.replicasWaitForDisk)),
             breaks: .survival,
             in: "nodes=2 unrepaired=true \(smallMemory) diskAfter=100; diskRace slowReplica"
-        ),
-        ReplicationControl(
-            "limitsDelayReads",
-            NodeRules(.without(\.limitsDelayReads)),
-            breaks: .survival,
-            like: "multi-gets of items on disk through a gateway"
         ),
         ReplicationControl(
             "timesOnlyTheDevice",

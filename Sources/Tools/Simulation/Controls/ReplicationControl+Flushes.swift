@@ -29,13 +29,6 @@ extension ReplicationControl {
                 + "startAll; settle 90000; run 2500; crash n2; run 5000"
         ),
         ReplicationControl(
-            "checkpointsFlushRules",
-            NodeRules(.without(\.checkpointsFlushRules)),
-            breaks: .nothingStale,
-            in: "nodes=1 replicas=0 sweep=1; run 500; stopWrites; flushPrefix r1; run 100; restart n1; "
-                + "awaitSuccessor n1 20000; run 1000"
-        ),
-        ReplicationControl(
             "filtersDiskRecords",
             NodeRules(.without(\.filtersDiskRecords)),
             breaks: .nothingStale,

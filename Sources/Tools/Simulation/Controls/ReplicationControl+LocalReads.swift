@@ -23,7 +23,6 @@ extension ReplicationControl {
         .init("writesAwaitHolders", \.writesAwaitHolders, breaks: .nothingStale, in: .cutOff),
         .init("confirmationsEndWaits", \.confirmationsEndWaits, breaks: .promptWrites, in: .write),
         .init("localReadsNeedLease", \.localReadsNeedLease, breaks: .nothingStale, in: .cutOff),
-        .init("leasesCountFromRequest", \.leasesCountFromRequest, breaks: .nothingStale, in: .lateLease),
         .init("leasesAllowClockRates", \.leasesAllowClockRates, breaks: .nothingStale, in: .slewed),
         .init("leasesFollowWallClock", \.leasesFollowWallClock, breaks: .nothingStale, in: .frozen),
         .init("leasesCarryRevocations", \.leasesCarryRevocations, breaks: .nothingStale, in: .idle),

@@ -30,34 +30,10 @@ extension ReplicationControl {
             in: "\(quietGateways); nearRace comparison"
         ),
         ReplicationControl(
-            "takesFactsFromNodes",
-            NodeRules(.without(\.takesFactsFromNodes)),
-            breaks: .rightReplies,
-            in: "\(quietGateways); nearRace expiry"
-        ),
-        ReplicationControl(
-            "repeatsReadsOfLostEntries",
-            NodeRules(.without(\.repeatsReadsOfLostEntries)),
-            breaks: .rightReplies,
-            in: "\(quietGateways) buffers=100000000; nearRace evicted"
-        ),
-        ReplicationControl(
             "sharesFetches",
             NodeRules(.without(\.sharesFetches)),
             breaks: .oneFetch,
             in: "\(quietGateways); nearRace herd"
-        ),
-        ReplicationControl(
-            "validatesAfterFetches",
-            NodeRules(.without(\.validatesAfterFetches)),
-            breaks: .nothingStale,
-            in: "\(quietGateways) bandwidth=5000000; nearRace writeDuringFetch"
-        ),
-        ReplicationControl(
-            "separatesNearTenants",
-            NodeRules(.without(\.separatesNearTenants)),
-            breaks: .nothingStale,
-            in: "\(quietGateways) tenants=true; nearRace tenants"
         ),
     ]
 }

@@ -79,12 +79,6 @@ extension ReplicationControl {
             in: "nodes=3 clients=0 sessions=true; outageRace lostMemory"
         ),
         ReplicationControl(
-            "ignoresShortOutages",
-            NodeRules(cluster: .without(\.ignoresShortOutages)),
-            breaks: .noNeedlessFlush,
-            in: "nodes=3 clients=0 sessions=true; outageRace blip"
-        ),
-        ReplicationControl(
             "countsAbsentMembersAsLost",
             NodeRules(cluster: .without(\.countsAbsentMembersAsLost)),
             breaks: .nothingStale,

@@ -82,19 +82,23 @@ package struct NodeRules: Hashable, Sendable {
     package var cluster: ClusterRules
     package var raft: RaftRules
     package var membership: MembershipRules
+    /// A wrong `LeaseConfiguration.driftPermille` that the simulator gives the nodes; nil for the program's.
+    package var leaseDriftPermille: UInt64?
 
     package init(
         _ replication: ReplicationRules = .all,
         slices: SliceRules = .all,
         cluster: ClusterRules = .all,
         raft: RaftRules = .all,
-        membership: MembershipRules = .all
+        membership: MembershipRules = .all,
+        leaseDriftPermille: UInt64? = nil
     ) {
         self.replication = replication
         self.slices = slices
         self.cluster = cluster
         self.raft = raft
         self.membership = membership
+        self.leaseDriftPermille = leaseDriftPermille
     }
 }
 
@@ -137,12 +141,6 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.readsAwaitReplicas)),
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; cut n1 n2; run 200; crash n1; run 1500"
-        ),
-        ReplicationControl(
-            "leaseToServe",
-            NodeRules(.without(\.needsLease)),
-            breaks: .oneHolder,
-            in: "nodes=3 replicas=1; partition n1 | n2 n3; run 2500"
         ),
         // Most of these writes would also be refused as overtaken.
         ReplicationControl(
@@ -331,12 +329,6 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.drainsCompletely)),
             breaks: .fullDrain,
             in: "nodes=4 replicas=1; drain n2; run 500"
-        ),
-        ReplicationControl(
-            "ringByID",
-            NodeRules(.without(\.ordersRingByID)),
-            breaks: .equalRings,
-            in: "nodes=4 replicas=1"
         ),
         ReplicationControl(
             "recordedDrop",

@@ -2,6 +2,7 @@ import CacheNode
 package import ClusterControl
 import ClusterCore
 import ClusterLog
+import Leases
 import Membership
 package import PeerProtocol
 import Raft
@@ -64,6 +65,7 @@ extension World {
         configuration.rules = options.rules.cluster
         configuration.log.raftRules = options.rules.raft
         configuration.log.rules = options.rules.slices
+        if let drift = options.rules.leaseDriftPermille { configuration.log.leases.driftPermille = drift }
         var membership = MembershipConfiguration()
         membership.clusterName = Self.clusterName
         membership.rules = options.rules.membership

@@ -119,6 +119,14 @@ extension Scenario {
                 + [.awaitQuarantine(1, []), .awaitQuarantine(7000, [1])]
         ) { $0.clients = 6 },
         onDisk("a stalled disk stops nobody", [.diskRace(.stall), .expectFenced([])]),
+        scripted(
+            "an item changes while its record is read",
+            "nodes=3 clients=0 disk=32 diskAfter=100; diskRace slowRead"
+        ),
+        scripted(
+            "the disk's cleaner meets overwritten records",
+            "nodes=1 replicas=0 clients=12 values=1000 disk=16 diskAfter=50; run 500"
+        ),
         beyondMemory(
             "a crashed node reuses its disk",
             [.burst(2400, valueBytes: 16_000), .run(500), .powerLoss(1), .run(1000), .start(1), settled]

@@ -55,7 +55,18 @@ extension Scenario {
         localReadsAtNodes,
         local("local reads across a quick reboot", .reboot),
         local("local reads across a hot restart", .restart),
+        local("a lease for local reads that arrives late", .lateLease),
         near("near caches during a failover", .failover),
+        near("a near cache takes an item's expiry from the node", .expiry),
+        scripted(
+            "a near cache evicts an entry while a node confirms it",
+            "nodes=3 clients=0 gateways=2 buffers=100000000; nearRace evicted"
+        ),
+        scripted(
+            "a write while a near cache fetches the old value",
+            "nodes=3 clients=0 gateways=2 bandwidth=5000000; nearRace writeDuringFetch"
+        ),
+        scripted("near caches separate tenants", "nodes=3 clients=0 gateways=2 tenants=true; nearRace tenants"),
         near("near caches with reads from replicas", .repeated, reads: .nearest),
         withTwoGateways(
             "hot restarts and stops of gateways",

@@ -554,6 +554,17 @@ extension Scenario {
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
         + ofLargeClusters + ofSickNodes + ofVotes + ofReservations + ofFlushes
 
+    /// A scenario that is written as a schedule.
+    static func scripted(_ name: String, _ schedule: String) -> Scenario {
+        do throws(ScheduleError) {
+            var scenario = try Schedule(schedule).scenario
+            scenario.name = name
+            return scenario
+        } catch {
+            preconditionFailure("the scenario '\(name)' is no schedule: \(error)")
+        }
+    }
+
     /// With clients that contend for few keys, and close their connection after 100 ms without a reply.
     private static func impatient(_ scenario: Scenario) -> Scenario {
         var scenario = scenario

@@ -26,7 +26,6 @@ struct ShardDisk {
     @inline(never)
     static func find(_ read: KeyRead, _ core: inout ShardCore, _ turn: borrowing Turn) -> Lookup<ItemView> {
         let (record, now) = (turn.diskRecord.flatMap { $0.item.hash == read.hash ? $0 : nil }, turn.now)
-        if let record, !core.configuration.rules.repeatsPendingLookups { return .hit(Shard.item(asReadIn: record)) }
         if let record { core.store.removeIfFlushed(record) }
         guard let record, let item = core.store.item(in: record, now: now) else {
             guard core.store.isOnDisk(hash: read.hash, now: now) else { return .miss }

@@ -44,12 +44,12 @@ struct SharedEvictions {
                 core.states.forEachListener(slice.local) { batches.add(entry, for: $0) }
             } else if roles.contains([.listed, .complete]) {
                 batches.add(entry, for: source)
-            } else if !core.configuration.rules.reportsMissingItems {
-                continue
-            } else if roles.contains(.complete) {
-                batches.add(InventoryEntry(hash: eviction.hash, version: Eviction.unknownVersion), for: source)
-            } else if core.placement.isOwner(slice.number), isKnown, !missing.add(eviction.hash) {
-                core.counters.evictionsDropped += 1
+            } else if core.configuration.rules.reportsMissingItems {
+                if roles.contains(.complete) {
+                    batches.add(InventoryEntry(hash: eviction.hash, version: Eviction.unknownVersion), for: source)
+                } else if core.placement.isOwner(slice.number), isKnown, !missing.add(eviction.hash) {
+                    core.counters.evictionsDropped += 1
+                }
             }
         }
         for (peer, items) in batches.all {

@@ -19,7 +19,7 @@ enum NearValidator {
         if rules.validatesPrimaries {
             origin = KeyHash.mix(KeyHash.mix(origin ^ primary.node.high) ^ primary.node.low) ^ primary.generation
         }
-        let validator = KeyHash.mix(origin) ^ (rules.validatesVersions ? item.version : item.unique)
+        let validator = KeyHash.mix(origin) ^ (rules.validatesVersions ? item.version : 0)
         return validator > Validation.noEntry ? validator : 0
     }
 

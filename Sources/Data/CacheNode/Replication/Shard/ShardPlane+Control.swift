@@ -53,8 +53,7 @@ extension ShardPlane {
     ///   that one after it has released the lock.
     mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> (image: ShardImage, part: [UInt8]) {
         let part = ShardCheckpoint.encode(core, features.recentWrites, turn.context)
-        var image = core.store.image
-        if !core.configuration.rules.checkpointsFlushRules { image.removeFlushRules() }
+        let image = core.store.image
         if core.configuration.clusterRules.checkpointEndsService {
             swap(&core.store, &spare)
             forgetSlices(&turn)

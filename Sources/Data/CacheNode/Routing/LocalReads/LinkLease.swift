@@ -88,13 +88,12 @@ struct LinkLease {
             send(token: 0, to: peer, &turn)
         }
         guard frame.token == request.token, let asked = asked.take() else { return }
-        let now = Reading(instant: turn.now.instant, wallMilliseconds: turn.context.wallMilliseconds)
         isAccepted = frame.endMilliseconds != 0
         guard isAccepted else {
-            renewAt = now.instant.advanced(byMilliseconds: UInt64(frame.pauseMilliseconds))
+            renewAt = turn.now.instant.advanced(byMilliseconds: UInt64(frame.pauseMilliseconds))
             return
         }
-        start = rules.leasesCountFromRequest ? asked : now
+        start = asked
         until = start.instant.advanced(byMilliseconds: LocalLease.milliseconds)
         renewAt = start.instant.advanced(byMilliseconds: LocalLease.milliseconds / 2)
         (endMilliseconds, unixMilliseconds) = (frame.endMilliseconds, frame.unixMilliseconds)

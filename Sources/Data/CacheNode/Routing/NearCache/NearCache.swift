@@ -70,7 +70,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     @inline(__always)
     private func key(of request: Requests.Pending) -> NearKey {
-        NearKey(rules.separatesNearTenants ? request.pointee.key : StoredKey.shown(request.pointee.key))
+        NearKey(request.pointee.key)
     }
 
     // MARK: - Requests
@@ -156,15 +156,13 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             store?.offer(response.value, key, validator: validator, isRepeated: isRepeated, now: now)
             counters.nearFetchedBytes &+= UInt64(response.value.count)
             return result
-        case .unchanged(var item, let validator):
+        case .unchanged(let item, let validator):
             if let entry = store?.entry(key, validator: validator, now: now) {
-                if !rules.takesFactsFromNodes { item.facts = entry.facts(now: now) }
                 (result.head, result.value) = (PeerReply.hit(item, validator: validator).head, entry.value)
                 counters.nearHits &+= 1
                 counters.nearSavedBytes &+= UInt64(entry.value.count)
                 return result
             }
-            if !rules.repeatsReadsOfLostEntries { return ReplyView(reply: .miss()) }
         case .changed(let validator): store?.noteChange(of: key, to: validator, now: now)
         default:
             if request.pointee.near.isKnown, local?.holds(key.bytes) != true { store?.remove(key) }

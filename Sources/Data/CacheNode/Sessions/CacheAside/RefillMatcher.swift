@@ -368,9 +368,8 @@ struct RefillMatcher: ~Copyable {
             lastConnection += 1
             storage.pointee.refills.connection = UInt32(truncatingIfNeeded: KeyHash.mix(lastConnection))
         }
-        let connection = storage.pointee.refills.connection
-        let client = rules.matchesMissesByAddress ? storage.pointee.refills.address : UInt64(connection)
-        return (MissTable.group(hash: hash, client: client), connection)
+        let group = MissTable.group(hash: hash, client: storage.pointee.refills.address)
+        return (group, storage.pointee.refills.connection)
     }
 
     // MARK: - Waits
