@@ -97,12 +97,18 @@ import Testing
 
     private func hello(from index: Int, in simulator: GossipSimulator) throws -> [UInt8] {
         let sender = try #require(simulator.nodes[index].membership)
+        let hello = sender.formation.makeHello(
+            nonce: 7,
+            seesReceiver: true,
+            to: sender.ownRecord.cluster,
+            view: sender.view
+        )
         return GossipDatagram(
-            clusterTag: sender.clusterTag,
-            sender: sender.own.id,
-            senderGeneration: sender.own.generation,
+            clusterTag: sender.transport.clusterTag,
+            sender: sender.ownRecord.id,
+            senderGeneration: sender.ownRecord.generation,
             target: nil,
-            message: .hello(sender.makeHello(nonce: 7, seesReceiver: true, to: sender.own.cluster, now: simulator.now))
+            message: .hello(hello)
         ).encoded()
     }
 

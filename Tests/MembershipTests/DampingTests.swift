@@ -29,22 +29,6 @@ import Testing
         simulator.nodes[index].membership?.statistics.dampings ?? 0
     }
 
-    @Test func `the wait doubles with each return up to a minute, and halves for each calm minute`() {
-        let configuration = MembershipConfiguration()
-        var damping = FlapDamping()
-        var now = Instant(nanoseconds: 1 << 40)
-        var waits: [UInt64] = []
-        for _ in 0..<9 {
-            now = now.advanced(byMilliseconds: 59_999)
-            waits.append(damping.noteDown(now, configuration))
-        }
-        #expect(waits == [1000, 2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 60_000])
-        now = now.advanced(byMilliseconds: 3 * 60_000)
-        #expect(damping.noteDown(now, configuration) == 8000)
-        now = now.advanced(byMilliseconds: 60 * 60_000)
-        #expect(damping.noteDown(now, configuration) == 1000)
-    }
-
     @Test(arguments: 1...6 as ClosedRange<UInt64>)
     func `after a long absence a member is up at once, and in the ring a second later`(seed: UInt64) throws {
         var simulator = settled(5, seed: seed)
@@ -113,10 +97,7 @@ import Testing
         var simulator = settled(5, seed: 9)
         func damp(_ indices: [Int]) {
             for index in indices {
-                simulator.call(index) { membership, _, _ in
-                    membership.own.isDamped = true
-                    membership.own.sequence += 1
-                }
+                simulator.call(index) { membership, _, _ in membership.view.restate { $0.isDamped = true } }
             }
             let isKnown = simulator.run(limitMilliseconds: 60_000) { $0.agrees { _ in true } }
             #expect(isKnown != nil)

@@ -31,15 +31,14 @@ import Testing
         simulator.run(milliseconds: 5000)
         let requester = simulator.nodes[1].record
         let membership = try #require(simulator.nodes[0].membership)
-        let table = membership.table
-        var sums = table.bucketSums
-        sums[MemberTable.bucket(of: membership.own.id)] &+= UInt32(truncatingIfNeeded: membership.ownHash)
+        let table = membership.view.table
+        var sums = membership.view.bucketSums
         func answer(_ sums: [UInt32]) throws -> [NodeID] {
             let pull = GossipDatagram(
                 clusterTag: GossipDatagram.tag(ofCluster: "henge"),
                 sender: requester.id,
                 senderGeneration: requester.generation,
-                target: membership.own.id,
+                target: membership.ownRecord.id,
                 message: .pull(nonce: 0, hash: 0, sums: sums)
             )
             var answering = membership
@@ -67,9 +66,9 @@ import Testing
         configuration.gossipTransmitsMin = 10_000
         var simulator = GossipSimulator.cluster(40, seedCount: 3, seed: 54, configuration: configuration)
         #expect(simulator.run(limitMilliseconds: 20_000) { $0.agrees(up: 40) } != nil)
-        #expect(simulator.nodes.contains { $0.membership?.gossip.isEmpty == false })
+        #expect(simulator.nodes.contains { $0.membership?.gossip.items.isEmpty == false })
         simulator.run(milliseconds: 5000)
-        #expect(simulator.nodes.allSatisfy { $0.membership?.gossip.isEmpty == true })
+        #expect(simulator.nodes.allSatisfy { $0.membership?.gossip.items.isEmpty == true })
     }
 
     @Test(.slow) func `nodes that start together come up without waiting for each other's hashes`() {
@@ -111,7 +110,7 @@ import Testing
         simulator.start(joiner)
         #expect(simulator.run(limitMilliseconds: 10_000) { $0.nodes[joiner].membership?.members.count == 51 } != nil)
         let membership = try #require(simulator.nodes[joiner].membership)
-        #expect(membership.gossip.map(\.id) == [membership.own.id])
+        #expect(membership.gossip.items.map(\.id) == [membership.ownRecord.id])
     }
 
     @Test func `an accusation alone makes a suspect, and the accused refutes it`() throws {
@@ -138,9 +137,9 @@ import Testing
         }
         simulator.deliver(accusation(to: simulator.nodes[0].record.id), to: 0, from: accuser.cluster)
         #expect(simulator.view(of: 2, by: 0)?.liveness == .suspect)
-        #expect(simulator.nodes[0].membership?.table[accused.id]?.suspicion?.accusers == [accuser.id])
+        #expect(simulator.nodes[0].membership?.view.table[accused.id]?.suspicion?.accusers == [accuser.id])
         simulator.deliver(accusation(to: accused.id), to: 2, from: accuser.cluster)
-        #expect(simulator.nodes[2].membership?.own.incarnation == accused.incarnation + 1)
+        #expect(simulator.nodes[2].membership?.ownRecord.incarnation == accused.incarnation + 1)
         let isRefuted = simulator.run(limitMilliseconds: 5000) { $0.view(of: 2, by: 0)?.liveness == .alive }
         #expect(isRefuted != nil)
     }

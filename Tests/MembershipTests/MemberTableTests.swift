@@ -11,7 +11,7 @@ extension MemberTable {
         let members = peers.filter { !$0.record.isTombstone }
         return peers.map(\.record.id) == peers.map(\.record.id).sorted()
             && pending
-                == indices { $0.outbox != nil || $0.suspicion != nil || $0.pendingDown != nil }
+                == indices { $0.suspicion != nil || $0.pendingDown != nil }
             && firstExpiry == peers.compactMap(\.expires).min() ?? .distantFuture
             && hashSum == members.reduce(0) { $0 &+ $1.record.hash }
             && memberCount == members.count
@@ -39,11 +39,10 @@ extension MemberTable {
             case 2 where table.peers.count > 20: table.remove(at: index)
             default:
                 let instant = Instant(nanoseconds: UInt64.random(in: 0...9, using: &random))
-                let field = Int.random(in: 0..<4, using: &random)
+                let field = Int.random(in: 1..<4, using: &random)
                 let isThere = Bool.random(using: &random)
                 table.edit(index) {
                     switch field {
-                    case 0: $0.outbox = isThere ? Outbox(next: instant) : nil
                     case 1: $0.suspicion = isThere ? Suspicion(since: instant) : nil
                     case 2:
                         $0.pendingDown =
@@ -52,7 +51,7 @@ extension MemberTable {
                     }
                 }
             }
-            #expect(table.isConsistent, "seed \(seed)")
+            #expect(table.isConsistent && table.areTotalsCurrent, "seed \(seed)")
             if !table.isConsistent { return }
         }
     }
@@ -70,8 +69,9 @@ extension MemberTable {
             }
             simulator.run(milliseconds: 700)
             for node in simulator.nodes {
-                guard let table = node.membership?.table else { continue }
-                #expect(table.isConsistent, "step \(step)")
+                guard let membership = node.membership else { continue }
+                #expect(membership.view.table.isConsistent, "step \(step)")
+                #expect(throws: Never.self) { try membership.verify(isComplete: true) }
             }
         }
     }

@@ -44,24 +44,24 @@ import Testing
         #expect(simulator.nodes[1].membership?.udpCheckResult(with: id, number: 10).isHeard == false)
     }
 
-    @Test func `checks end by themselves, and the pings of each are few`() throws {
+    @Test func `a check sends a limited number of pings, and expires`() throws {
         var simulator = try formed()
         let id = simulator.nodes[1].record.id
         for _ in 0..<20 { simulator.call(0) { $0.tryDatagrams(to: id, number: 3, now: $1, effects: &$2) } }
-        #expect(simulator.nodes[0].membership?.udpChecks.map(\.sequences.count) == [Membership.udpCheckPingsMax])
-        simulator.run(milliseconds: Membership.udpCheckMilliseconds + 5000)
-        #expect(simulator.nodes[0].membership?.udpChecks.isEmpty == true)
+        #expect(simulator.nodes[0].membership?.udpChecks.running.map(\.sequences.count) == [UDPChecks.pingsMax])
+        simulator.run(milliseconds: UDPChecks.listenMilliseconds + 5000)
+        #expect(simulator.nodes[0].membership?.udpChecks.running.isEmpty == true)
     }
 
     @Test func `at the limit of checks the oldest is dropped`() throws {
         var simulator = try formed()
         let id = simulator.nodes[1].record.id
         simulator.call(0) { membership, now, effects in
-            for number in 0...UInt64(Membership.udpChecksMax) {
+            for number in 0...UInt64(UDPChecks.checksMax) {
                 membership.tryDatagrams(to: id, number: number, now: now, effects: &effects)
             }
         }
-        #expect(simulator.nodes[0].membership?.udpChecks.count == Membership.udpChecksMax)
-        #expect(simulator.nodes[0].membership?.udpChecks.first?.number == 1)
+        #expect(simulator.nodes[0].membership?.udpChecks.running.count == UDPChecks.checksMax)
+        #expect(simulator.nodes[0].membership?.udpChecks.running.first?.number == 1)
     }
 }

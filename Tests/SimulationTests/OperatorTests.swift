@@ -109,7 +109,9 @@ import Testing
 
     private func setHealth(_ health: Int, of process: Process, in world: World) {
         var call = ControlCall(now: world.now(process))
-        process.control.withMembership(&call) { membership, _, _ in membership.health = health }
+        process.control.withMembership(&call) { membership, _, _ in
+            membership.detector.worsenHealth(by: health - membership.health)
+        }
     }
 
     @Test(.slow) func `who is down is not drained, and the refusal says what to do`() throws {

@@ -8,7 +8,7 @@ import Testing
     private static let linesMax = 1200
     /// The larger types may not grow. Give a topic a type of its own instead of raising a ceiling.
     private static let ceilings = [
-        "ClusterControl.ControlPlane": 2900, "ClusterLog.ClusterLog": 1650, "Membership.Membership": 3150,
+        "ClusterControl.ControlPlane": 2900, "ClusterLog.ClusterLog": 1650,
         "CacheStore.Shard": 1800,
     ]
     /// A ceiling has to be lowered when its type is smaller by more than this.

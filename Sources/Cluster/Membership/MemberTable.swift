@@ -1,11 +1,11 @@
-package import ClusterCore
+import ClusterCore
 
-/// What a node keeps about one other member: its record, which all share, and what is only known here.
+/// One other member: the record that all nodes share, and this node's timers for it.
 struct Peer: Sendable {
     fileprivate(set) var record: MemberRecord
     /// The record's hash; 0 for a tombstone, which counts in no sum.
     fileprivate(set) var hash: UInt64 = 0
-    /// Set if and only if the record's liveness is `suspect`.
+    /// Set if and only if the record's liveness is `suspect`, and the record is no tombstone.
     var suspicion: Suspicion?
     /// A `down` report about a member that is alive in this node's view. It applies only after a probe.
     var pendingDown: PendingDown?
@@ -17,12 +17,6 @@ struct Peer: Sendable {
     private var earlierMilliseconds: UInt64 = 0
     /// The time at which a down member was last probed, or notified that it is down.
     var tried: Instant?
-    /// Updates that it has not acknowledged yet.
-    var outbox: Outbox?
-    /// The member has shown that it has the cluster's state, so others can pull from it.
-    var isInside = false
-    /// The last pull from it, and both hashes at that time, mixed.
-    var pulled: (at: Instant, difference: UInt64)?
     var roundTrips = RoundTrips()
 
     init(record: MemberRecord) {
@@ -36,8 +30,6 @@ struct Peer: Sendable {
         if record.isTombstone {
             suspicion = nil
             pendingDown = nil
-            // A departed member need not acknowledge anything, so its queued updates are dropped.
-            outbox = nil
             let left = max(1, total - min(total, UInt64(ageSeconds) * 1000))
             if expires == nil { expires = now.advanced(byMilliseconds: left) }
             return
@@ -50,7 +42,6 @@ struct Peer: Sendable {
             if suspicion == nil { suspicion = Suspicion(since: now) }
         case .down:
             if lost == nil { noteDown(forSeconds: ageSeconds, now: now) }
-            outbox = nil
         }
     }
 
@@ -65,8 +56,8 @@ struct Peer: Sendable {
         lost.map { now.milliseconds(since: $0) + earlierMilliseconds } ?? 0
     }
 
-    /// Whether the member has pending work other than its expiry.
-    fileprivate var isPending: Bool { outbox != nil || suspicion != nil || pendingDown != nil }
+    /// Whether a timer runs that may mark the member down.
+    fileprivate var isPending: Bool { suspicion != nil || pendingDown != nil }
 }
 
 /// A `down` that waits for the subject's own answer.
@@ -77,61 +68,33 @@ struct PendingDown: Sendable {
     var deadline: Instant
 }
 
-/// Records that are sent directly to one peer until it acknowledges them; at most one entry per member.
-struct Outbox: Sendable {
-    /// The first `inFlight` of them went out under `sequence`.
-    var ids: [NodeID] = []
-    var inFlight = 0
-    var sequence: UInt32 = 0
-    var tries = 0
-    var next: Instant
-
-    init(next: Instant) {
-        self.next = next
-    }
-
-    /// Queues a member whose record changed. An update about it that is in flight no longer counts.
-    mutating func add(_ id: NodeID, now: Instant) {
-        if let index = ids.firstIndex(of: id) {
-            ids.remove(at: index)
-            if index < inFlight {
-                inFlight = 0
-                sequence = 0
-            }
-        }
-        ids.append(id)
-        next = now
-        tries = 0
-    }
-}
-
 /// The other members, sorted by id, with aggregates that avoid full scans: the sum of their hashes, the number that are
 /// alive, and the members with pending work.
 struct MemberTable: Sendable {
-    /// Records change through `replaceRecord`, what is only known here through `edit`.
+    /// Records change through `replaceRecord`, and the local state through `edit`.
     private(set) var peers: [Peer] = []
-    /// The ascending indices of peers with an outbox, a suspicion or a pending `down`. Usually few.
+    /// The ascending indices of peers with a suspicion or a pending `down`. Usually few.
     private(set) var pending: [Int] = []
     /// When the first tombstone is dropped.
     private(set) var firstExpiry = Instant.distantFuture
     /// Whether `pending`, the pending work or an input of its deadlines has changed since this flag was reset.
     var isPendingChanged = true
-    /// Over all records that are no tombstones.
+    /// The sum of the hashes of all records except tombstones.
     private(set) var hashSum: UInt64 = 0
     /// The low 32 bits of that sum for each bucket of the id space, to find cheaply where two tables differ.
     private(set) var bucketSums = Array(repeating: UInt32(0), count: Self.bucketCount)
     private(set) var tombstoneCount = 0
-    /// How many are alive by their records.
+    /// The number of members whose liveness is `alive`.
     private(set) var aliveCount = 0
-    /// How many are up, and not marked down.
+    /// The number of members that are `up` and not marked down.
     private(set) var upCount = 0
 
     static let bucketCount = 128
 
-    /// Which of the sums has the record of that id in it.
+    /// The index in `bucketSums` for an id.
     static func bucket(of id: NodeID) -> Int { Int(truncatingIfNeeded: id.low % UInt64(bucketCount)) }
 
-    /// Members that count: no tombstones.
+    /// The number of records that are not tombstones.
     var memberCount: Int { peers.count - tombstoneCount }
 
     func index(of id: NodeID) -> Int? {
@@ -162,7 +125,6 @@ struct MemberTable: Sendable {
 
     mutating func remove(at index: Int) {
         edit(index) {
-            $0.outbox = nil
             $0.suspicion = nil
             $0.pendingDown = nil
             $0.expires = nil
@@ -225,45 +187,21 @@ struct MemberTable: Sendable {
         return found
     }
 
+    /// Whether the order, the hashes, the counts, `pending` and `firstExpiry` equal a recount.
+    var areTotalsCurrent: Bool {
+        var recount = MemberTable()
+        for peer in peers {
+            guard recount.index(of: peer.record.id) == nil else { return false }
+            let index = recount.insert(peer.record)
+            guard index == recount.peers.count - 1, recount.peers[index].hash == peer.hash else { return false }
+        }
+        return hashSum == recount.hashSum && bucketSums == recount.bucketSums
+            && (tombstoneCount, aliveCount, upCount) == (recount.tombstoneCount, recount.aliveCount, recount.upCount)
+            && pending == indices { $0.isPending }
+            && firstExpiry == peers.compactMap(\.expires).min() ?? .distantFuture
+    }
+
     private func insertionIndex(of id: NodeID) -> Int {
         peers.partitionPoint { $0.record.id < id }
-    }
-}
-
-/// A token bucket with a rate per second and a burst. It counts in thousandths of a token.
-package struct RateLimit: Sendable {
-    private let perSecond: UInt64
-    private let burst: UInt64
-    private var thousandths: UInt64
-    private var filled: Instant
-
-    package init(perSecond: UInt64, burst: UInt64, now: Instant) {
-        self.perSecond = perSecond
-        self.burst = burst
-        self.thousandths = burst * 1000
-        self.filled = now
-    }
-
-    /// Takes a token if one is available.
-    package mutating func take(_ now: Instant) -> Bool {
-        guard refill(now) > 0 else { return false }
-        take(1)
-        return true
-    }
-
-    /// Takes `count` tokens, which must be available.
-    package mutating func take(_ count: UInt64) {
-        precondition(thousandths >= count * 1000, "more than there is")
-        thousandths -= count * 1000
-    }
-
-    /// Adds the tokens earned since the last call, and returns how many are available.
-    package mutating func refill(_ now: Instant) -> UInt64 {
-        let milliseconds = min(now.milliseconds(since: filled), 1_000_000)
-        if milliseconds > 0 {
-            thousandths = min(burst * 1000, thousandths + milliseconds * perSecond)
-            filled = now
-        }
-        return thousandths / 1000
     }
 }

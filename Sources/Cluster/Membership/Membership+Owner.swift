@@ -9,44 +9,49 @@ package enum ForgetOutcome: Hashable, Sendable {
     case unknown
 }
 
+// Changes that the control plane or an operator asks for.
+
 extension Membership {
+    /// Changes how long a member is down before the ring is made without it.
+    package mutating func waitForAbsent(milliseconds: UInt64) { view.ringAbsenceMilliseconds = milliseconds }
+
+    /// Sets the id of the cluster whose log this node follows.
+    package mutating func setClusterID(_ id: UInt64?) { formation.setClusterID(id) }
+
+    /// Takes the version of the cluster log, and advertises its peer protocol. A seeking node does so too.
+    package mutating func setClusterVersion(_ version: ClusterVersion, now: Instant, effects: inout [MembershipEffect])
+    {
+        guard view.isActive, view.own.protocolVersion != version.peerProtocol else { return }
+        restate(now: now, effects: &effects) { $0.protocolVersion = version.peerProtocol }
+    }
+
+    /// Continues with a higher generation, which must be on disk. It supersedes all reports about the previous one.
+    package mutating func beginNextGeneration(generation: UInt64, now: Instant, effects: inout [MembershipEffect]) {
+        precondition(generation > view.own.generation, "generation \(generation) after \(view.own.generation)")
+        restate(now: now, effects: &effects) { $0.generation = generation }
+    }
+
     /// Sets this node's lifecycle and announces it: `joining → up → draining → left`, or `draining → up`. `left` may
     /// follow any state and is final. Setting the current state does nothing.
-    package mutating func setLifecycle(
-        _ lifecycle: Lifecycle,
-        now: Instant,
-        effects: inout [MembershipEffect]
-    ) {
-        guard stage == .joined, lifecycle != own.lifecycle else { return }
-        precondition(lifecycle != .joining, "nobody goes back to joining but by a restart")
+    package mutating func setLifecycle(_ lifecycle: Lifecycle, now: Instant, effects: inout [MembershipEffect]) {
+        guard view.stage == .joined, lifecycle != view.own.lifecycle else { return }
+        precondition(lifecycle != .joining, "only a restart leads back to joining")
         precondition(
-            own.lifecycle != .joining || lifecycle != .draining,
+            view.own.lifecycle != .joining || lifecycle != .draining,
             "a node that never was up has nothing to drain"
         )
-        own.lifecycle = lifecycle
-        restate(isFarewell: lifecycle == .left, now, effects: &effects)
         if lifecycle == .left {
-            stage = .leaving
-            flushOutboxes(now, effects: &effects)
+            view.restate { $0.lifecycle = .left }
+            depart(now: now, effects: &effects)
+        } else {
+            restate(now: now, effects: &effects) { $0.lifecycle = lifecycle }
         }
     }
 
-    /// States that this node has seen three members up; never taken back.
+    /// Announces that this node has seen three members up. The flag is never cleared.
     package mutating func setSawThree(now: Instant, effects: inout [MembershipEffect]) {
-        guard stage == .joined, !own.sawThree else { return }
-        own.sawThree = true
-        restate(now, effects: &effects)
-    }
-
-    mutating func restate(
-        isFarewell: Bool = false,
-        _ now: Instant,
-        effects: inout [MembershipEffect]
-    ) {
-        own.sequence += 1
-        hasChanged = true
-        tell(own.id, isFarewell: isFarewell, now: now)
-        finish(now, effects: &effects)
+        guard view.stage == .joined, !view.own.sawThree else { return }
+        restate(now: now, effects: &effects) { $0.sawThree = true }
     }
 
     /// Announces a graceful stop, so that the members need not detect it. This node remains a member and comes back
@@ -56,50 +61,50 @@ extension Membership {
         now: Instant,
         effects: inout [MembershipEffect]
     ) {
-        if stage == .seeking { stage = .stopped }
-        guard stage == .joined else { return }
-        own.liveness = .down
-        if version >= .fifth { (own.hasStopped, own.sequence) = (true, own.sequence + 1) }
-        hasChanged = true
-        tell(own.id, isFarewell: true, now: now)
-        stage = .leaving
-        finish(now, effects: &effects)
+        if view.stage == .seeking { view.stop() }
+        guard view.stage == .joined else { return }
+        view.editOwn { $0.liveness = .down }
+        if version >= .fifth { view.restate { $0.hasStopped = true } }
+        depart(now: now, effects: &effects)
     }
 
-    /// Whether a node that leaves or stops has finished notifying the others.
-    package var hasSaidFarewell: Bool {
-        switch stage {
-        case .stopped: true
-        case .leaving: table.pending.allSatisfy { table.peers[$0].outbox == nil }
-        case .seeking, .joined: false
-        }
+    private mutating func restate(
+        now: Instant,
+        effects: inout [MembershipEffect],
+        _ change: (inout MemberRecord) -> Void
+    ) {
+        var output = MembershipOutput()
+        view.restate(change)
+        announce(view.own.id, now: now)
+        finish(&output, now: now, effects: &effects)
+    }
+
+    /// Sends this node's last record directly to all members, whatever the cluster's size. A stopping node cannot wait for
+    /// rounds of gossip, and must know which members have the record.
+    private mutating func depart(now: Instant, effects: inout [MembershipEffect]) {
+        var output = MembershipOutput()
+        directUpdates.add(view.own.id, includingDown: false, view: view, now: now)
+        view.leave()
+        finish(&output, now: now, effects: &effects)
     }
 
     /// Ends the re-replication delay of a `down` member at all nodes. Needs cluster version 5.
     package mutating func markReplaced(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) {
-        guard stage == .joined, let index = table.index(of: id), table.peers[index].record.liveness == .down else {
-            return
-        }
-        var record = table.peers[index].record
-        record.isReplaced = true
-        apply(record, at: index, by: own.id, now: now, effects: &effects)
-        tell(id, now: now)
-        finish(now, effects: &effects)
+        guard view.stage == .joined, let index = view.table.index(of: id), view[index].liveness == .down else { return }
+        var output = MembershipOutput()
+        amend(index, by: view.own.id, now: now, output: &output) { $0.isReplaced = true }
+        announce(id, now: now)
+        finish(&output, now: now, effects: &effects)
     }
 
     /// Removes a `down` member at an operator's request. It no longer counts towards any majority.
-    package mutating func forget(
-        _ id: NodeID,
-        now: Instant,
-        effects: inout [MembershipEffect]
-    ) -> ForgetOutcome {
-        if id == own.id { return .refusedLiving }
-        guard stage == .joined, let index = table.index(of: id), !table.peers[index].record.isTombstone else {
-            return .unknown
-        }
-        if table.peers[index].record.isLiving { return .refusedLiving }
-        markForgotten(index, now: now, effects: &effects)
-        finish(now, effects: &effects)
+    package mutating func forget(_ id: NodeID, now: Instant, effects: inout [MembershipEffect]) -> ForgetOutcome {
+        if id == view.own.id { return .refusedLiving }
+        guard view.stage == .joined, let record = view[id], !record.isTombstone else { return .unknown }
+        if record.isLiving { return .refusedLiving }
+        var output = MembershipOutput()
+        markForgotten(id, now: now, output: &output)
+        finish(&output, now: now, effects: &effects)
         return .forgotten
     }
 }

@@ -11,7 +11,8 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
     package var wasMember = false
-    /// The id of the cluster whose log this node follows, or followed before this start.
+    /// The id of the cluster whose log this node follows, or followed before this start. This is the initial value;
+    /// see `Membership.setClusterID`.
     package var clusterID: UInt64?
     /// The members that it knew before this start.
     package var rememberedIDs: Set<NodeID> = []
@@ -64,7 +65,8 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// The number of independent confirmations that shorten a suspicion to its minimum; 0 to 3.
     package var suspicionConfirmations = 2
 
-    /// How long a member is down before the ring is made without it.
+    /// How long a member is down before the ring is made without it. This is the initial value; see
+    /// `Membership.waitForAbsent`.
     package var ringAbsenceMilliseconds: UInt64 = 30_000
     /// A member that comes back into the ring waits so long, doubled each time that it was marked down; 0: never.
     package var dampingMilliseconds: UInt64 = 1000

@@ -19,15 +19,15 @@ extension Membership {
     /// Scans all members.
     package var load: MembershipLoad {
         var pieces: [NodeID: Int] = [:]
-        for item in gossip { pieces[item.id, default: 0] += 1 }
+        for item in gossip.items { pieces[item.id, default: 0] += 1 }
         return MembershipLoad(
-            records: table.peers.count,
+            records: view.table.peers.count,
             gossipQueued: pieces.count,
             gossipPiecesMax: pieces.values.max() ?? 0,
-            outboxMax: table.peers.reduce(0) { max($0, $1.outbox?.ids.count ?? 0) },
-            probes: probes.count,
-            relays: relays.count,
-            contacts: contacts.contacts.count
+            outboxMax: directUpdates.longestOutbox,
+            probes: detector.probeCount,
+            relays: detector.relayCount,
+            contacts: formation.contactCount
         )
     }
 }

@@ -10,15 +10,25 @@ extension GossipCampaign {
             switch finding {
             case .strangerHeard(let text): breach(.strangerHeard, text)
             case .evidenceLost(let text): breach(.knowledgeFell, text)
+            case .inconsistent(let text): breach(.inconsistent, text)
             }
         }
         for observer in simulator.nodes.indices where simulator.nodes[observer].isRunning {
             if observer <= twin { lookAtKnowledge(of: observer) }
             lookForForeigners(observer)
             lookAtLoad(of: observer)
+            verify(observer)
         }
         lookAtJoins()
         for index in simulator.nodes.indices { attend(to: index) }
+    }
+
+    private mutating func verify(_ index: Int) {
+        do {
+            try simulator.nodes[index].membership?.verify(isComplete: true)
+        } catch {
+            breach(.inconsistent, "node \(index) breaks \(error.invariants)")
+        }
     }
 
     private mutating func lookAtKnowledge(of observer: Int) {

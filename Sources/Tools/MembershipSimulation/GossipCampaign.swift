@@ -24,6 +24,8 @@ package struct GossipCampaign {
         case clustersMixed = "A14"
         /// The same seed gives the same run.
         case anotherCourse = "A15"
+        /// Every node passes `Membership.verify`.
+        case inconsistent = "A16"
         /// After the faults all nodes converge within a minute.
         case noAgreement = "E1"
         /// Every node sees exactly the running nodes as up, and no node stops by itself without cause.

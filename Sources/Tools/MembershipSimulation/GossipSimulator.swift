@@ -39,6 +39,8 @@ package struct GossipSimulator {
         case strangerHeard(String)
         /// The receiver's state does not reflect a delivered record.
         case evidenceLost(String)
+        /// `Membership.verify` has failed after a call.
+        case inconsistent(String)
     }
 
     /// A datagram that was delivered.
@@ -131,7 +133,7 @@ package struct GossipSimulator {
     package var captureInterval = 16
     package var capturesMax = 0
     package private(set) var captures: [Capture] = []
-    /// Whether each delivery is checked for findings.
+    /// Whether each delivery and each call is checked for findings.
     package var isLookingAtDeliveries = false
     private var findings: [Finding] = []
     /// The minimum size of a datagram that carries a member record.
@@ -266,6 +268,13 @@ package struct GossipSimulator {
         guard var membership = nodes[index].membership.take() else { return }
         body(&membership, now, &effects)
         callCount += 1
+        if isLookingAtDeliveries {
+            do {
+                try membership.verify(isComplete: false)
+            } catch {
+                findings.append(.inconsistent("node \(index) breaks \(error.invariants)"))
+            }
+        }
         nodes[index].hash = membership.hash
         nodes[index].deadline = membership.nextDeadline
         let up = membership.upCount

@@ -9,7 +9,7 @@ struct Seed: Sendable {
     var nextResolve: Instant
     /// The start times of the lookups that have no result yet, the oldest first.
     var openLookups: [Instant] = []
-    /// The last one that has ended. If it has failed, `addresses` are those of an earlier one.
+    /// The last lookup that has ended. If it has failed, `addresses` are those of an earlier one.
     var lastLookup: (began: Instant, hasFailed: Bool)?
 
     var isName: Bool { nextResolve != .distantFuture }
@@ -35,6 +35,14 @@ struct SeedContact: Sendable {
     var foreignCluster: String?
     /// The member that has responded at this address since this node joined.
     var memberName: String?
+
+    /// The last answer, unless it is older than the longest backoff.
+    func freshAnswer(_ configuration: MembershipConfiguration, now: Instant) -> SeedAnswer? {
+        guard let answer, now.milliseconds(since: answer.at) < configuration.seedRetryMostMilliseconds else {
+            return nil
+        }
+        return answer
+    }
 }
 
 /// A contact's last answer.
@@ -49,17 +57,12 @@ struct SeedAnswer: Sendable {
     var isStreamed: Bool
 }
 
-/// Where a node looks for its cluster, and what it found there.
+/// The addresses at which a node looks for its cluster, and their last answers.
 struct SeedContacts: Sendable {
     private(set) var seeds: [Seed]
-    var contacts: [SeedContact] = []
+    private(set) var contacts: [SeedContact] = []
     /// Seeking nodes that are not contacts. They are invited as soon as this node is part of a cluster.
     private(set) var waiting: [Endpoint] = []
-    var nextLostRetry: Instant
-    /// When a member that is alone resolves the seeds' names again.
-    var nextLostResolve: Instant
-    /// When the conditions for forming were last evaluated; nil before the first time.
-    var evaluated: Instant?
 
     private let own: Endpoint
     private let limit: Int
@@ -67,8 +70,8 @@ struct SeedContacts: Sendable {
     let invitationNonce: UInt32
     private var nextNonce: UInt32
 
-    /// `firstNonce`: from 1, another one in each generation of the node, lest answers to an earlier one be taken for
-    /// its own.
+    /// - Parameter firstNonce: at least 1. It must differ between the node's generations, so that a reply to an earlier
+    ///   generation does not match.
     init(
         seeds: [HostAndPort],
         remembered: [Endpoint],
@@ -80,8 +83,6 @@ struct SeedContacts: Sendable {
         self.own = own
         self.limit = limit
         self.seeds = []
-        self.nextLostRetry = now
-        self.nextLostResolve = now
         self.invitationNonce = firstNonce
         self.nextNonce = firstNonce + 1
         for host in seeds where !self.seeds.contains(where: { $0.host == host }) && self.seeds.count < limit {
@@ -122,7 +123,7 @@ struct SeedContacts: Sendable {
         return seeds[index].host
     }
 
-    /// Takes a name's addresses; those that are no seed's any more are dropped, answers at the others kept.
+    /// Stores the result of a lookup. Contacts that no seed names any more are dropped; the others keep their answers.
     mutating func resolved(_ host: HostAndPort, to addresses: [Endpoint], now: Instant) {
         guard let index = seeds.firstIndex(where: { $0.host == host }), IPAddress(host.host) == nil else { return }
         let began = seeds[index].openLookups.isEmpty ? now : seeds[index].openLookups.removeFirst()
@@ -188,6 +189,67 @@ struct SeedContacts: Sendable {
         }
     }
 
+    /// Sets the time of the next hello to a contact.
+    mutating func scheduleHello(_ index: Int, at next: Instant, backoffMilliseconds: UInt64) {
+        contacts[index].nextTry = next
+        contacts[index].backoffMilliseconds = backoffMilliseconds
+    }
+
+    /// Whether a contact has answered with this id.
+    func hasAnswer(from id: NodeID) -> Bool { contacts.contains { $0.answer?.record.id == id } }
+
+    /// Stores the reply to a contact's hello. Returns whether it shows a new node or generation at that contact.
+    mutating func noteReply(_ hello: GossipHello, isStreamed: Bool, now: Instant) -> Bool {
+        guard let index = contacts.firstIndex(where: { $0.nonce == hello.nonce }) else { return false }
+        let known = contacts[index].answer?.record
+        contacts[index].foreignCluster = nil
+        contacts[index].answer = SeedAnswer(
+            record: hello.record,
+            at: now,
+            joined: hello.joined,
+            seesMe: hello.seesReceiver,
+            seedListHash: hello.seedListHash,
+            supportedVersion: hello.supportedVersion,
+            isStreamed: isStreamed
+        )
+        guard known?.id != hello.record.id || known?.generation != hello.record.generation else { return false }
+        // The sender must learn at once that its hello arrived, and the others that the resolved seed list has changed.
+        for other in contacts.indices where contacts[other].answer != nil {
+            contacts[other].nextTry = min(contacts[other].nextTry, now.advanced(byMilliseconds: 10))
+        }
+        return true
+    }
+
+    /// Records an incoming hello, which shows the sender's view. Only a reply proves that this node reaches it.
+    mutating func noteCall(_ hello: GossipHello, at endpoint: Endpoint, now: Instant) {
+        var isContact = false
+        for index in contacts.indices {
+            let contact = contacts[index]
+            if let answer = contact.answer, answer.record.id == hello.record.id {
+                isContact = true
+                contacts[index].answer?.joined = hello.joined
+                contacts[index].answer?.seesMe = hello.seesReceiver
+                contacts[index].answer?.seedListHash = hello.seedListHash
+                if answer.record.generation != hello.record.generation {
+                    contacts[index].answer = nil
+                    contacts[index].nextTry = now
+                }
+            } else if contact.endpoint == endpoint || contact.endpoint == hello.record.cluster {
+                isContact = true
+                scheduleHello(index, at: now, backoffMilliseconds: 0)
+            }
+        }
+        if !isContact { wait(endpoint) }
+    }
+
+    /// Records that a contact belongs to a cluster with another name. Returns whether that is new.
+    mutating func noteForeignCluster(_ name: String, nonce: UInt32) -> Bool {
+        guard let index = contacts.firstIndex(where: { $0.nonce == nonce }), contacts[index].foreignCluster != name
+        else { return false }
+        contacts[index].foreignCluster = name
+        return true
+    }
+
     mutating func markSelf(nonce: UInt32) {
         for index in contacts.indices where contacts[index].nonce == nonce { contacts[index].isSelf = true }
     }
@@ -196,7 +258,7 @@ struct SeedContacts: Sendable {
         for index in contacts.indices where contacts[index].nonce == nonce { contacts[index].memberName = name }
     }
 
-    mutating func wait(_ endpoint: Endpoint) {
+    private mutating func wait(_ endpoint: Endpoint) {
         if waiting.contains(endpoint) { return }
         if waiting.count == limit { waiting.removeFirst() }
         waiting.append(endpoint)
