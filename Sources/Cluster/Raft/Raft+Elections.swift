@@ -4,24 +4,15 @@ extension Raft {
     // MARK: Standing for election
 
     mutating func resetElectionDeadline(_ now: Instant) {
-        setElectionDeadline(now.advanced(byMilliseconds: drawElectionTimeout()), now: now)
+        electionTimer.restart(isDiskSlow: isTooSlowToLead(now), now: now)
     }
 
-    /// Stands within one heartbeat interval. The random delay keeps voters from standing at the same moment.
     private mutating func standSoon(_ now: Instant) {
-        let wait = UInt64.random(in: 0...configuration.heartbeatMilliseconds * 1_000_000, using: &random)
-        setElectionDeadline(now.advanced(byNanoseconds: wait + 1), now: now)
+        electionTimer.expireSoon(isDiskSlow: isTooSlowToLead(now), now: now)
     }
 
-    /// A node with a slow disk waits one more election timeout, so that a faster node wins if there is one.
-    private mutating func setElectionDeadline(_ deadline: Instant, now: Instant) {
-        let isSlow = syncMilliseconds(now: now) >= configuration.electionTimeoutLeastMilliseconds
-        electionDeadline = deadline.advanced(byMilliseconds: isSlow ? drawElectionTimeout() : 0)
-    }
-
-    private mutating func drawElectionTimeout() -> UInt64 {
-        let range = configuration.electionTimeoutLeastMilliseconds...configuration.electionTimeoutMostMilliseconds
-        return UInt64.random(in: range, using: &random)
+    private func isTooSlowToLead(_ now: Instant) -> Bool {
+        syncMilliseconds(now: now) >= configuration.electionTimeoutLeastMilliseconds
     }
 
     /// Whether this node knows of a live leader, and so rejects vote requests.

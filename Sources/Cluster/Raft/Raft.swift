@@ -63,7 +63,6 @@ package struct Raft: Sendable {
 
     package let id: NodeID
     let configuration: RaftConfiguration
-    var random: Xoshiro256
     /// Only simulations and tests switch a rule off.
     package var rules: RaftRules = .all
 
@@ -83,8 +82,8 @@ package struct Raft: Sendable {
 
     /// The time of the last message from a leader; nil if there was none in this term.
     var leaderHeard: Instant?
-    /// The time at which this node campaigns. Each message from a leader draws a new one.
-    var electionDeadline: Instant
+    /// Each message from a leader restarts this timer.
+    var electionTimer: ElectionTimer
     /// When this node's last vote reached its disk.
     var voteStored: Instant?
 
@@ -100,12 +99,11 @@ package struct Raft: Sendable {
         if let contradiction = configuration.contradiction() { preconditionFailure(contradiction) }
         self.id = id
         self.configuration = configuration
-        self.random = Xoshiro256(seed: randomSeed)
         self.ballot = stored.ballot
         self.log = ReplicatedLog(stored)
         self.disk = DiskProgress(ballot: stored.ballot, storedIndex: stored.segment.lastIndex)
         self.commitIndex = stored.snapshot.index
-        self.electionDeadline = now
+        self.electionTimer = ElectionTimer(configuration, now: now, randomSeed: randomSeed)
         // A sole voter needs no election timeout.
         if newestVoters.all != [id] { resetElectionDeadline(now) }
     }
@@ -185,7 +183,7 @@ package struct Raft: Sendable {
     package var nextDeadline: Instant {
         switch role {
         case .leader(let leader): nextDeadline(of: leader)
-        case .follower, .candidate: mayLead ? electionDeadline : .distantFuture
+        case .follower, .candidate: mayLead ? electionTimer.deadline : .distantFuture
         }
     }
 
@@ -211,7 +209,7 @@ package struct Raft: Sendable {
         switch role {
         case .leader: advanceLeader(to: now, effects: &effects)
         case .follower, .candidate:
-            if mayLead, electionDeadline <= now { standForElection(now, effects: &effects) }
+            if mayLead, electionTimer.deadline <= now { standForElection(now, effects: &effects) }
         }
         finish(now, effects: &effects)
     }
