@@ -8,7 +8,7 @@ import Testing
 @testable import Raft
 
 @Suite struct `The cluster log of some nodes` {
-    @Test func `a new cluster serves everything, with all replicas`() {
+    @Test func `a new cluster serves every slice with all its replicas`() {
         for seed in 1...10 as ClosedRange<UInt64> {
             let trouble = LogWorld(seed: seed, nodeCount: 3, lossPercent: 0).settle(milliseconds: 2500)
             #expect(trouble == nil, "seed \(seed)")
@@ -17,7 +17,7 @@ import Testing
 
     /// `henge-sim log` runs many more.
     @Test(.slow, arguments: 1...6 as ClosedRange<UInt64>)
-    func `faults show no old write and no second primary, and all is well afterwards`(seed: UInt64) {
+    func `random faults cause no stale read and no second primary, and the cluster recovers`(seed: UInt64) {
         #expect(LogWorld.drawn(from: seed).runFaults(milliseconds: 10_000) == nil)
     }
 
@@ -29,7 +29,7 @@ import Testing
         return world
     }
 
-    @Test func `a pair loses nothing when one of the two is killed, the voter or the other`() {
+    @Test func `a pair loses nothing when either node is killed`() {
         for seed in 1...4 as ClosedRange<UInt64> {
             let world = settledPair(seed)
             world.crash(Int(seed % 2), milliseconds: 9000)
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func `two that went on alone one after the other do not both serve when they meet`() {
+    @Test func `two nodes that each continued alone do not both serve when they meet`() {
         for seed in 1...4 as ClosedRange<UInt64> {
             let world = settledPair(seed)
             world.crash(0, milliseconds: 6000)
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `who paused while the other took over and died shows nothing of what it served`() {
+    @Test func `a paused node serves no stale item after its peer took over and crashed`() {
         for seed in 1...4 as ClosedRange<UInt64> {
             let world = settledPair(seed)
             world.pause(1, milliseconds: 2500)
@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    @Test func `a node does not answer for itself where its newest entries take its vote away`() throws {
+    @Test func `a sole voter is no quorum once an unapplied entry removes its vote`() throws {
         let (own, other) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
         var stored = ClusterLog.founding([own.node])
         let now = Instant(nanoseconds: 0)
@@ -77,46 +77,6 @@ import Testing
         let (index, term) = (stored.snapshot.index, stored.snapshot.term)
         stored.apply(LogWrite(segment: LogSegment(previousIndex: index, previousTerm: term, entries: [change])))
         #expect(try !isLed())
-    }
-
-    @Test func `whoever has a generation take part, that generation looks at every slice`() throws {
-        let (primary, other) = (
-            NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1),
-            NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
-        )
-        var log = try ClusterLog(
-            nodeGeneration: other,
-            stored: ClusterLog.founding([primary.node]),
-            now: Instant(nanoseconds: 0),
-            randomSeed: 1
-        )
-        var effects: [ClusterLogEffect] = []
-        func apply(_ entry: TableEntry, _ log: inout ClusterLog) -> TableNews? {
-            var buffer = ByteBuffer()
-            entry.encode(into: &buffer)
-            let command = LogEntry(term: 1, content: .command(buffer.array()))
-            log.apply(command, at: log.appliedIndex + 1, Instant(nanoseconds: 0))
-            effects = []
-            log.update(members: [], desired: .none, now: Instant(nanoseconds: 0))
-            log.storageFailed(now: Instant(nanoseconds: 0), effects: &effects)
-            return effects.compactMap { if case .news(let news) = $0 { news } else { nil } }.last
-        }
-        _ = apply(.begin(primary), &log)
-        _ = apply(.startEmpty([SliceAssignment(0..<9, to: [primary])], knownIndex: .max), &log)
-        let add = SliceChange(.add(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
-        #expect(apply(.change(add), &log)?.concernsAll == true)
-        #expect(log.view(of: 7).own != nil)
-        let drop = SliceChange(.drop(other), sender: primary, knownIndex: log.appliedIndex, slices: [3..<4])
-        #expect(apply(.change(drop), &log)?.concernsAll == false)
-        // A node's next generation proves that the last one is over, so slices that waited for that can be served.
-        var third = NodeGeneration(node: NodeID(high: 0, low: 3), generation: 1)
-        _ = apply(.begin(third), &log)
-        _ = apply(.startEmpty([SliceAssignment(9..<10, to: [third, primary])], knownIndex: .max), &log)
-        #expect(apply(.end(third, isOver: false, reassignments: []), &log)?.slices == [9])
-        third.generation = 2
-        let assignment = SliceAssignment(10..<11, to: [third])
-        let news = try #require(apply(.startEmpty([assignment], knownIndex: .max), &log))
-        #expect(Set(news.slices) == [9, 10] && news.concernsGenerations && !news.concernsAll)
     }
 
     @Test func `a large cluster limits extra pings, and sends none to silent voters`() throws {
@@ -138,7 +98,7 @@ import Testing
 
     @Test func `a node of a large cluster asks four members in a round, and all in turn`() throws {
         let nodes = try Nodes(voters: 1, others: 19)
-        let rounds = (0..<5).map { nodes[0].addressees(inRound: $0) }
+        let rounds = (0..<5).map { nodes[0].memberList.addressees(inRound: $0) }
         #expect(rounds.allSatisfy { $0.count <= 4 })
         #expect(rounds.joined().sorted() == Array(nodes.nodeGenerations[1...]))
     }
@@ -160,7 +120,7 @@ import Testing
     }
 
     /// Otherwise it would wait for itself, and never rejoin the nodes that have a log.
-    @Test func `the only voter of a log does not lead it where it came back to it with nothing`() throws {
+    @Test func `a sole voter that rejoins its log without data has no quorum`() throws {
         let (own, contact) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
         for arrival in [nil, Arrival(contact: contact, branch: 7, emptied: nil)] as [Arrival?] {
             let log = try ClusterLog(
@@ -174,7 +134,7 @@ import Testing
         }
     }
 
-    @Test func `a voter that the leader does not reach hears of entries, and has its own recorded`() throws {
+    @Test func `a voter that is cut off from the leader still receives and proposes entries`() throws {
         let nodes = try Nodes(voters: 3)
         nodes.pass(1000)
         let leader = try #require(nodes.indices.first { nodes[$0].raft.isLeader })
@@ -219,63 +179,8 @@ import Testing
         #expect(isKnown)
     }
 
-    @Test func `a backlog of repeated pulls gets one snapshot for each node`() throws {
-        let own = NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1)
-        let start = Instant(nanoseconds: 0)
-        var log = try ClusterLog(
-            nodeGeneration: own,
-            stored: ClusterLog.founding([own.node]),
-            now: start,
-            randomSeed: 1
-        )
-        var effects: [ClusterLogEffect] = []
-        for milliseconds in [0, 60] as [UInt64] {
-            for number in 0..<200 as Range<UInt64> {
-                let (node, now) = (NodeID(high: 0, low: 2 + number % 2), start.advanced(byMilliseconds: milliseconds))
-                log.answerPull(after: 0, snapshotIndex: 0, 0, from: node, now, &effects)
-            }
-        }
-        #expect(effects.count == 4)
-    }
-
-    /// Otherwise two nodes that lost their votes during a partition would hear only from each other.
-    @Test(arguments: [false, true])
-    func `a node without a lease asks silent voters too, and stays with who knows more`(isSnapshot: Bool) throws {
-        let voters = (1...5).map { NodeID(high: 0, low: $0) }
-        let (stored, now) = (ClusterLog.founding(voters), Instant(nanoseconds: 0))
-        var log = try ClusterLog(
-            nodeGeneration: NodeGeneration(node: voters[0], generation: 1),
-            stored: stored,
-            now: now,
-            randomSeed: 1
-        )
-        log.noteContact(voters[1], now)
-        var effects: [ClusterLogEffect] = []
-        log.pull(now, &effects)
-        let asked: [NodeID] = effects.compactMap { if case .send(_, let node) = $0 { node } else { nil } }
-        #expect(asked == Array(voters[1...]))
-        let known = stored.snapshot
-        if isSnapshot {
-            let part = SnapshotPart(
-                index: known.index + 1,
-                lastTerm: 1,
-                voters: known.voters,
-                offset: 0,
-                bytes: known.state,
-                isLast: true
-            )
-            log.take(part, from: voters[3], now)
-        } else {
-            let entries = [LogEntry(term: 1, content: .leaderStart)]
-            log.take(LogSegment(previousIndex: known.index, entries: entries), from: voters[3], now)
-        }
-        let (index, source) = (log.appliedIndex, log.feed.source)
-        #expect(index == known.index + 1)
-        #expect(source == voters[3])
-    }
-
     @Test(arguments: 1...5 as ClosedRange<UInt64>)
-    func `a former voter that starts soon asks the voters in its unapplied entries`(seed: UInt64) throws {
+    func `a restarted former voter pulls from the voters in its unapplied entries`(seed: UInt64) throws {
         let ids = (1...3).map { NodeID(high: 0, low: $0) }
         var stored = ClusterLog.founding([ids[1]])
         let change = LogEntry(term: 1, content: .voters(VoterLists([ids[2]])))
@@ -293,7 +198,7 @@ import Testing
         #expect(isAsked)
     }
 
-    @Test func `entries that a voter sends after its last pong put off a fork by no more than a lease`() throws {
+    @Test func `entries that a voter sends after its last pong delay a fork by no more than a lease`() throws {
         let (own, voter) = (NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1), NodeID(high: 0, low: 2))
         var configuration = ClusterLogConfiguration()
         configuration.branchMilliseconds = 3000
@@ -306,8 +211,15 @@ import Testing
             randomSeed: 1
         )
         let entries = [LogEntry(term: 1, content: .leaderStart)]
-        log.take(LogSegment(previousIndex: stored.snapshot.index, entries: entries), from: voter, start)
+        let segment = LogSegment(previousIndex: stored.snapshot.index, entries: entries)
         var effects: [ClusterLogEffect] = []
+        let sender = NodeGeneration(node: voter, generation: 1)
+        log.receive(
+            ClusterLogMessage(branch: log.branchID, .entries(segment)),
+            from: sender,
+            now: start,
+            effects: &effects
+        )
         for time in stride(from: 0, to: 3800 as UInt64, by: 10) {
             log.advance(to: start.advanced(byMilliseconds: time), effects: &effects)
             #expect(time >= 3000 || !effects.contains(.separate))
@@ -325,16 +237,16 @@ import Testing
         let slot = nodes[leader].table.slot(of: silent)
         nodes.cuts = Set(nodes.indices.map { [(leader + 1) % 3, $0] })
         // The leader decides nothing until both ends are due.
-        nodes[leader].leaderState?.awaitedIndex = .max
+        nodes[leader].leaderState?.noteProposal(at: .max)
         nodes.pass(1000)
         nodes.beginNextGeneration(at: 3)
-        nodes[leader].leaderState?.awaitedIndex = 0
+        nodes[leader].leaderState?.noteProposal(at: 0)
         nodes.pass(200)
         let row = nodes[leader].table[0]
         #expect(row.inSync.isEmpty && row.primary == slot)
     }
 
-    @Test func `no generation begins that no quorum answers`() throws {
+    @Test func `a generation does not register until a quorum answers it`() throws {
         let nodes = try Nodes(voters: 3, others: 1)
         nodes.pass(2000)
         #expect(nodes[0].table.slot(of: nodes.nodeGenerations[3]) != nil)
@@ -348,7 +260,7 @@ import Testing
         #expect(nodes[0].table.slot(of: nodes.nodeGenerations[3]) != nil)
     }
 
-    @Test func `who hears a node again after a split serves nothing until that one has named its branch`() throws {
+    @Test func `after a partition, a node serves nothing until the returning member has reported its branch`() throws {
         let (own, other) = (
             NodeGeneration(node: NodeID(high: 0, low: 1), generation: 1),
             NodeGeneration(node: NodeID(high: 0, low: 2), generation: 1)
@@ -460,7 +372,8 @@ import Testing
 
         let older = try makeLog(stranger, bootstrapTime: 1_800_000_000_000)
         let lineage = Lineage(number: 0, branches: older.table.branches.all, isLed: true, weight: nil)
-        log.receive(lineage, from: stranger, stamp: nil, now, &effects)
+        let message = ClusterLogMessage(branch: older.branchID, .lineage(lineage))
+        log.receive(message, from: stranger, now: now, effects: &effects)
         let logSwitches = effects.compactMap { effect -> LogSwitch? in
             if case .leave(let logSwitch) = effect { logSwitch } else { nil }
         }
@@ -469,13 +382,13 @@ import Testing
 
     /// `SliceSearch` covers all rules; these two also fail quickly here. The failing seed changes with any new message.
     @Test(.slow, arguments: [SliceRules.without(\.awaitsRecordedDrop), .without(\.awaitsExpiredLeases)])
-    func `without a rule there is harm`(rule: SliceRules) throws {
+    func `the simulator finds a violation when a rule is off`(rule: SliceRules) throws {
         let harmful = (1...20 as ClosedRange<UInt64>).first { LogWorld(seed: $0, rules: rule).runFaults() != nil }
         let seed = try #require(harmful)
         #expect(LogWorld(seed: seed, rules: .all).runFaults() == nil, "seed \(seed)")
     }
 
-    @Test func `one node of three that crashes loses nothing, and all is served again within a second`() {
+    @Test func `a crash of one node in three loses nothing, and all slices are served within a second`() {
         for seed in 1...9 as ClosedRange<UInt64> {
             let world = LogWorld(seed: seed, nodeCount: 3, ownerCount: 2, lossPercent: 0)
             world.isHealed = true

@@ -8,7 +8,7 @@ import Testing
     private static let linesMax = 1200
     /// The larger types may not grow. Give a topic a type of its own instead of raising a ceiling.
     private static let ceilings = [
-        "ClusterControl.ControlPlane": 2900, "ClusterLog.ClusterLog": 1650,
+        "ClusterControl.ControlPlane": 2900,
         "CacheStore.Shard": 1800,
     ]
     /// A ceiling has to be lowered when its type is smaller by more than this.
@@ -59,6 +59,7 @@ import Testing
     @Test(arguments: [
         "Data/CacheNode", "Control/ClusterControl", "Node/NodeAdmin", "Node/NodeRuntime", "Node/Persistence",
         "Node/Restarts", "Node/Startup", "Node/henge", "Store/CacheStore", "Data/Bridge", "Node/BridgeRuntime",
+        "Cluster/ClusterLog", "Cluster/HashRing", "Cluster/Leases", "Cluster/Raft", "Cluster/SliceTable",
     ])
     func `no type shares more than ten mutable properties with other files`(_ target: String) throws {
         let all = declarations(in: try SourceTree.swiftFiles("Sources/\(target)").flatMap(\.lines))

@@ -17,6 +17,17 @@ package struct ClusterLogMessage: Hashable, Sendable {
     }
 }
 
+/// A message that a part of the log wants to send. `ClusterLog` adds the branch and the stamp.
+struct OutgoingMessage: Hashable, Sendable {
+    var content: ClusterLogContent
+    var receiver: NodeID
+
+    init(_ content: ClusterLogContent, to receiver: NodeID) {
+        self.content = content
+        self.receiver = receiver
+    }
+}
+
 package enum ClusterLogContent: Hashable, Sendable {
     /// Between voters, including prospective ones.
     case raft(RaftMessage)

@@ -3,6 +3,8 @@ import ClusterCore
 /// The voters that have answered this node lately, in the order of their first answers.
 struct VoterContacts: Sendable {
     private var contacts: [(voter: NodeID, heard: Instant)] = []
+    /// The leader that a voter's answer named last.
+    private(set) var leader: NodeID?
 
     var voters: [NodeID] { contacts.map(\.voter) }
 
@@ -12,7 +14,11 @@ struct VoterContacts: Sendable {
         contacts.contains { $0.voter == voter && now.milliseconds(since: $0.heard) < limit }
     }
 
-    mutating func note(_ voter: NodeID, now: Instant) {
+    /// The voter that takes the proposals of a node without a Raft leader: the leader if it answers, or else any.
+    var proposalTarget: NodeID? { leader.flatMap { contains($0) ? $0 : nil } ?? contacts.first?.voter }
+
+    mutating func note(_ voter: NodeID, naming leader: NodeID? = nil, now: Instant) {
+        self.leader = leader ?? self.leader
         if let index = contacts.firstIndex(where: { $0.voter == voter }) {
             contacts[index].heard = now
         } else {

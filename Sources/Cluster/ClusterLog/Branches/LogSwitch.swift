@@ -1,4 +1,5 @@
 package import ClusterCore
+package import SliceTable
 
 /// Why and how a node leaves its log for another one.
 package struct LogSwitch: Hashable, Sendable {
@@ -28,4 +29,22 @@ package struct LogSwitch: Hashable, Sendable {
     package var version: ClusterVersion?
     /// Nil if this node's table is an earlier state of the other one, so that its items stay a base for a resync.
     package var writes: Writes?
+}
+
+/// Describes a node's join of an existing log.
+package struct Arrival: Sendable {
+    /// A member that has the log, if one is known.
+    package var contact: NodeID?
+    /// The id of the branch to join.
+    package var branch: UInt64
+    /// Slices that were written in the node's previous branch; nil if it was in none, or its items stay valid.
+    package var emptied: [Range<Int>]?
+    /// Slices whose replicas the previous branch lost.
+    package var lost = BranchLosses()
+
+    package init(contact: NodeID?, branch: UInt64, emptied: [Range<Int>]?) {
+        self.contact = contact
+        self.branch = branch
+        self.emptied = emptied
+    }
 }
