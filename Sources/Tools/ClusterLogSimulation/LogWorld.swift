@@ -245,11 +245,16 @@ package final class LogWorld {
         }
     }
 
-    /// Calls a node's log, and carries out its effects.
+    /// Calls a node's log, verifies it, and carries out its effects.
     func act(_ node: LogNode, _ work: (inout ClusterLog, Instant, inout [ClusterLogEffect]) -> Void) {
         var effects: [ClusterLogEffect] = []
         guard node.log != nil else { return }
         work(&node.log!, now, &effects)
+        do {
+            try node.log?.verify()
+        } catch {
+            fail("LOG INVARIANT: n\(node.index) breaks \(error.invariants)")
+        }
         let beginnings = node.beginnings
         // The remaining effects of a log that has been replaced are dropped.
         for effect in effects where node.beginnings == beginnings {
