@@ -48,7 +48,7 @@ extension Membership {
             return insert(record, ageSeconds: ageSeconds, now: now, output: &output)
         }
         let known = view[index]
-        var merged = known.merged(with: record, rules: configuration.rules)
+        var merged = known.merged(with: record)
         if merged == known { return }
         if !configuration.rules.storesEvidenceAboutDead, !known.isLiving, !merged.isLiving,
             merged.generation == known.generation

@@ -6,8 +6,6 @@ package struct MembershipRules: RuleSet {
     package var refutesSuspicion = true
     /// News about a member that is down or gone is stored even if that state remains.
     package var storesEvidenceAboutDead = true
-    /// A member's own statement and the liveness that others report are merged separately.
-    package var mergesHalvesApart = true
     /// A bootstrap needs a quorum of the seeds.
     package var bootstrapNeedsQuorum = true
     /// Datagrams of other clusters are dropped.

@@ -10,7 +10,6 @@ package enum GossipControl: String, CaseIterable, Sendable {
     case clockAsGeneration = "wall clock as order"
     case lostGeneration = "generation not stored"
     case deadEvidenceDropped = "death evidence not raising the maximum"
-    case oneTupleMerge = "one-tuple merge"
     case noMajority = "forming without majority"
     case anyCluster = "cluster name not looked at"
 
@@ -23,7 +22,6 @@ package enum GossipControl: String, CaseIterable, Sendable {
         case .clockAsGeneration: [.wrongView]
         case .lostGeneration: [.wrongView]
         case .deadEvidenceDropped: [.knowledgeFell]
-        case .oneTupleMerge: [.ghost]
         case .noMajority: [.clustersMixed]
         case .anyCluster: [.strangerHeard, .clustersMixed]
         }
@@ -58,7 +56,6 @@ package enum GossipControl: String, CaseIterable, Sendable {
         case .noTombstones: configuration.tombstoneMilliseconds = 2000
         case .clockAsGeneration, .lostGeneration: break
         case .deadEvidenceDropped: configuration.rules = .without(\.storesEvidenceAboutDead)
-        case .oneTupleMerge: configuration.rules = .without(\.mergesHalvesApart)
         case .noMajority: configuration.rules = .without(\.bootstrapNeedsQuorum)
         case .anyCluster: configuration.rules = .without(\.checksClusterName)
         }

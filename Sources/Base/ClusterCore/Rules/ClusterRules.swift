@@ -10,10 +10,8 @@ package struct ClusterRules: RuleSet {
     package var restartsWithoutSeeds = true
     /// Of two unrelated clusters, the older continues.
     package var olderClusterWins = true
-    /// Two clusters merge only if the seeds of one name a member of the other.
+    /// Two clusters merge only if they have the same seeds, or the seeds of each name a member of the other.
     package var mergesNeedSeeds = true
-    /// They also need the same seeds, or the seeds of the other must name a member of the first.
-    package var mergesNeedBothSides = true
     /// A gateway takes another cluster from its seeds only, not from an address that it remembers.
     package var gatewaysSwitchBySeeds = true
     /// A log that a restore has forked is distinguished from the original.

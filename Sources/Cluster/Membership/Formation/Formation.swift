@@ -631,14 +631,9 @@ struct Formation: Sendable {
             guard datagram.senderGeneration == view.own.generation else { return nil }
             contacts.markSelf(nonce: hello.nonce)
             return evaluate(view: view, now: now)
-        } else if configuration.clusterRules.runningNodeWins {
-            return settleClaim(datagram, from: endpoint, view: view, now: now, output: &output)
-        } else if datagram.senderGeneration > view.own.generation {
-            return .stop(.superseded)
-        } else if datagram.senderGeneration < view.own.generation {
-            output.send(.update(sequence: 0), to: endpoint, target: view.own.id, entries: [view.ownEntry])
         }
-        return nil
+        guard configuration.clusterRules.runningNodeWins else { return nil }
+        return settleClaim(datagram, from: endpoint, view: view, now: now, output: &output)
     }
 
     /// Decides which of two processes keeps the id.

@@ -167,8 +167,7 @@ struct StrangerFilter: Sendable {
         view: MemberView,
         now: Instant
     ) -> Bool? {
-        guard configuration.clusterRules.mergesNeedBothSides else { return entry.namesThisNode ? true : entry.isNamed }
-        return SeedEvidence(
+        SeedEvidence(
             contacts: contacts,
             introductions: introductions,
             own: view.own.cluster,

@@ -47,8 +47,8 @@ extension ReplicationControl {
             like: "two clusters swap addresses"
         ),
         ReplicationControl(
-            "mergesNeedBothSides",
-            NodeRules(cluster: .without(\.mergesNeedBothSides)),
+            "outdatedSeed",
+            NodeRules(cluster: .without(\.mergesNeedSeeds)),
             breaks: .separateClusters,
             like: "an outdated seed leads to another cluster"
         ),
