@@ -27,6 +27,8 @@ struct Monitor {
     var stopped: Set<Int> = []
     /// Of those, nodes that come back with their items.
     var keeping: Set<Int> = []
+    /// Nodes that were told to drain since their last start. They take no slices from others.
+    var draining: Set<Int> = []
     /// When the cluster last settled.
     var calmSince: UInt64 = 0
     /// A step has begun a fault or a planned change since then.
@@ -90,7 +92,8 @@ extension World {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
         let storing = members.map(\.index).filter { weight(of: $0) > 0 }
         if hurt.isEmpty, monitor.stopped.isEmpty || monitor.doubted.isEmpty {
-            return monitor.stopped.isSuperset(of: storing) && !monitor.stopped.isSubset(of: monitor.keeping)
+            let staying = storing.filter { !monitor.draining.contains($0) }
+            return monitor.stopped.isSuperset(of: staying) && !monitor.stopped.isSubset(of: monitor.keeping)
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
         // A small cluster may have too few nodes for all replicas.

@@ -32,6 +32,7 @@ extension World {
         node.clock.setFrozen(false, at: time)
         let generation = node.raiseGeneration(at: time)
         monitor.forgotten.remove(index)
+        monitor.draining.remove(index)
         var replication = ReplicationConfiguration()
         replication.replicas = node.replicas
         replication.partition = node.partition
@@ -419,6 +420,8 @@ extension World {
             monitor.refusals.append(refusal.description)
         } else {
             log("\(nodes[index].name) is told: \(order)")
+            if case .undrain = order { monitor.draining.remove(index) }
+            if case .drain = order { monitor.draining.insert(index) }
             faults.noteChange(of: .node(index))
         }
         finishTurn(process, thread)
