@@ -1,7 +1,7 @@
 package import ClusterCore
 package import SliceTable
 
-/// How much a primary has of a slice. An offer that states it may be answered with a `pull`.
+/// How much a primary has of a slice.
 package struct SliceSize: Hashable, Sendable {
     package var items: UInt32
     package var bytes: UInt64

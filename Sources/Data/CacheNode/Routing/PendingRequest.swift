@@ -265,8 +265,6 @@ struct PendingRequest<Tag> {
     mutating func countRefusal() { refusalCount = min(refusalCount, .max - 1) + 1 }
 
     /// Chooses the substitute of a write whose client has closed.
-    ///
-    /// - Parameter checksKey: whether primaries can tell if the key has changed.
     mutating func abandon(_ abandonment: Abandonment, _ rules: ReplicationRules) {
         var known = abandonment
         if isSuperseded { known.sentAfter = nil }
