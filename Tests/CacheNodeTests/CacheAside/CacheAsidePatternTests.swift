@@ -57,7 +57,7 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
 
     @Test func `a primary whose time is ahead stores nothing in a hold-off`() {
         let rig = makeRig(.primary, holdOff: 2000)
-        rig.node.shards.withEach { $0.features.cacheAside.isClockAhead = true }
+        rig.node.shards.withEach { $0.features.setClockAhead(true) }
         rig.ask(rig.client(), delete)
         rig.set(rig.client(), "old")
         #expect(rig.value() == nil)
@@ -233,7 +233,7 @@ private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted:
         rig.node.adopt(CacheAsideSettings())
         rig.ask(client, delete)
         rig.node.adopt(CacheAsideSettings(prefixes: ["u:"]))
-        rig.node.shards.withEach { $0.features.cacheAside.isClockAhead = true }
+        rig.node.shards.withEach { $0.features.setClockAhead(true) }
         rig.ask(client, isDeleted ? delete + get : get)
         rig.set(client, "v")
         #expect(rig.value() == nil)

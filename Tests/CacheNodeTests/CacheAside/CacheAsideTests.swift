@@ -205,7 +205,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     @Test(arguments: CacheAsideRoute.allCases)
     func `a primary whose time is ahead drops a refill instead of shortening it`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
-        rig.node.shards.withEach { $0.features.cacheAside.isClockAhead = true }
+        rig.node.shards.withEach { $0.features.setClockAhead(true) }
         let (first, second) = (rig.client(), rig.client())
         rig.ask(first, get)
         rig.ask(first, delete)

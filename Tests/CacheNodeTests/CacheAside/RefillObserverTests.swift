@@ -26,7 +26,8 @@ extension CacheAsideRig {
     fileprivate func observed() throws -> ObservedCounts {
         var end = node.now
         end.instant = end.instant.advanced(byMilliseconds: CacheAsideSettings().windowMilliseconds)
-        node.shards.withEach { $0.features.cacheAside.expire(Context(now: end, leaseUntil: .distantFuture)) }
+        var turn = Turn(Context(now: end, leaseUntil: .distantFuture))
+        node.shards.withEach { $0.features.advance(&$0.core, &turn) }
         return try #require(node.shards.observedCounts()["*"])
     }
 }

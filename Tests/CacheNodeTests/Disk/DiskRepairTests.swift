@@ -53,7 +53,7 @@ import Testing
         cluster.advance(node)
         try deliver(cluster)
         #expect(cluster.content(0) == cluster.content(1) && cluster.content(0).count == 1)
-        #expect(cluster.look(node) { $0.features.disk.repairs.isIdle })
+        #expect(cluster.look(node) { $0.features.isQuiet })
     }
 
     @Test(arguments: [RequestFrame.Verb.set, .delete])

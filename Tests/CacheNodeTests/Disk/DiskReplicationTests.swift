@@ -147,6 +147,6 @@ import Testing
         try cluster.run()
         #expect(cluster.answers(0).count == 3 && cluster.isInSync(1))
         #expect(cluster.content(1) == cluster.content(0) && cluster.content(1).count == 1)
-        #expect(cluster.look(1) { $0.features.disk.isIdle })
+        #expect(cluster.look(1) { $0.features.isDiskIdle })
     }
 }

@@ -75,7 +75,7 @@ package struct MissCurve: Sendable {
     package mutating func step(_ shards: ShardTable, now: Now) -> Int {
         var samples = KeySamples()
         let eventsMax = max(Self.eventsMax.shard, Self.eventsMax.node / shards.count)
-        shards.withEach { $0.features.sampling.sampler.drain(into: &samples, next: share, eventsMax: eventsMax) }
+        shards.withEach { $0.features.drainSamples(into: &samples, next: share, eventsMax: eventsMax) }
         let isIdle = samples.events.isEmpty && samples.hits + samples.misses == 0
         if !isIdle, capacity.items == nil || fittedAt.map({ now.instant.milliseconds(since: $0) >= 1000 }) ?? true {
             fit(to: shards.capacity(), now: now.instant)

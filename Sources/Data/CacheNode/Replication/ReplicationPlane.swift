@@ -29,7 +29,7 @@ package struct ReplicationPlane: ~Copyable {
     private var repairBranch: UInt64? {
         didSet {
             let branch = repairBranch
-            if branch != oldValue { shards.withEach { $0.features.disk.repairs.branch = branch } }
+            if branch != oldValue { shards.withEach { $0.features.setRepairBranch(branch) } }
         }
     }
     /// Whether this generation has a slot there. Otherwise its applied index would count for the slot's next generation.
@@ -111,7 +111,7 @@ package struct ReplicationPlane: ~Copyable {
         case .itemRules(let rules): shards.withEach { $0.store.itemRules = rules }
         case .compression(let mode): shards.withEach { $0.store.compression = mode }
         case .reservations(let map): shards.withEach { $0.store.reservations = map }
-        case .clockAhead(let isAhead): shards.withEach { $0.features.cacheAside.isClockAhead = isAhead }
+        case .clockAhead(let isAhead): shards.withEach { $0.features.setClockAhead(isAhead) }
         case .table(let table, let slices, let logNumber):
             if !hasCheckpoint { follow(table, slices, logNumber: logNumber, &turn) }
         case .flush(let rule): shards.withEach { $0.flush(by: rule, &turn) }
@@ -163,7 +163,8 @@ package struct ReplicationPlane: ~Copyable {
     private func revokeGrants(before command: ReplicationCommand, _ turn: inout Turn) {
         switch command {
         case .stop, .endLocalReads: if configuration.rules.generationsOutlastLeases { shards.holders.end(&turn) }
-        case .flush, .cacheAside, .itemRules, .discardItems: shards.withEach { $0.revokeGrants(&turn) }
+        case .flush, .cacheAside, .itemRules, .discardItems:
+            shards.withEach { $0.features.willChangeAllKeys(&$0.core, &turn) }
         default: break
         }
     }

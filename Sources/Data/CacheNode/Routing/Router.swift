@@ -325,7 +325,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(never)
     private func reportReads(of hash: UInt64, to primary: PeerNumber, _ turn: inout Turn) {
         guard coordinator.routes.isConnected(to: primary) else { return }
-        shards?.withShard(of: Slice.index(of: hash)) { AccessReports.sendReads(of: hash, to: primary, &$0.core, &turn) }
+        shards?.withShard(of: Slice.index(of: hash)) { $0.features.willForward(hash, to: primary, &$0.core, &turn) }
     }
 
     /// Forwards a request to the node that serves it.

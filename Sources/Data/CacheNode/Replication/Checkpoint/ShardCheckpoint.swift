@@ -7,7 +7,7 @@ import SliceTable
 enum ShardCheckpoint {
     static func encode(
         _ core: borrowing ShardCore,
-        _ recentWrites: borrowing RecentWrites,
+        _ features: borrowing ShardFeatures,
         _ context: Context
     ) -> [UInt8] {
         var buffer = ByteBuffer()
@@ -22,7 +22,7 @@ enum ShardCheckpoint {
             buffer.appendInteger(RequestMemory.checkpointEnd)
             for slice in core.slices where core.serves(slice) {
                 buffer.appendInteger(UInt16(slice))
-                recentWrites.append(core.local(slice), to: &buffer, now: context.monotonicMilliseconds)
+                features.appendState(of: core.local(slice), to: &buffer, now: context.monotonicMilliseconds)
             }
         }
         return buffer.array()
@@ -46,7 +46,7 @@ enum ShardCheckpoint {
     static func restore(
         _ part: Range<Int>,
         from reader: inout ByteReader,
-        _ recentWrites: inout RecentWrites,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         now: Instant
     ) throws(MalformedBytes) {
@@ -66,11 +66,8 @@ enum ShardCheckpoint {
         while reader.remaining > 0 {
             let slice = Int(try reader.integer(UInt16.self))
             guard part.contains(slice) else { throw MalformedBytes() }
-            if core.slices.contains(slice) {
-                try recentWrites.replace(core.local(slice), from: &reader, now: now.nanoseconds / 1_000_000)
-            } else {
-                try RecentWrites.skip(&reader)
-            }
+            let local = core.slices.contains(slice) ? core.local(slice) : nil
+            try features.restoreState(of: local, from: &reader, now: now.nanoseconds / 1_000_000)
         }
     }
 }

@@ -41,13 +41,13 @@ struct DiskWork {
         for index in (firstShard..<(firstShard + shards.count)).lazy.map({ $0 % shards.count }) {
             var isIdle = shards.step(index) { $0.resumeHeldStreams(&turn) }
             while !isIdle, bytes < Self.runningBytesMax {
-                guard let job = shards.withShard(index, { $0.features.disk.takeJob() }) else { break }
+                guard let job = shards.withShard(index, { $0.features.takeDiskJob() }) else { break }
                 let batch = DiskBatch(job.items, of: log)
                 reads.add(batch)
                 running.append((index, job, batch))
                 bytes += batch.byteCount
                 if batch.isComplete { urgency = .now }
-                isIdle = shards.withShard(index) { $0.features.disk.isIdle }
+                isIdle = shards.withShard(index) { $0.features.isDiskIdle }
             }
             if !isIdle || !running.isEmpty { urgency = max(urgency, .soon) }
         }

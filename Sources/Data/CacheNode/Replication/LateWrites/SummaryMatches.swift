@@ -81,7 +81,7 @@ extension ShardPlane {
         }
         guard isComplete, primary.replies.hasRoom else { return .later }
         if let stored = matches.hashOnDisk {
-            if features.disk.repairs.repair(stored, &core, &turn) { return .later }
+            if features.repairIfLost(stored, &core, &turn) { return .later }
             hash = stored
             return .awaitsItem
         }

@@ -377,11 +377,7 @@ struct PrimarySide: ~Copyable {
         guard let position = acknowledgement.position else { return false }
         let (isFirst, replica) = (slice.acknowledge(position, on: index), slice.state.streams.all[index].replica)
         if isFirst, !slice.view.row.inSync.contains(replica) {
-            let peer = slice.state.streams.all[index].peer
-            if core.configuration.rules.repeatsAccessHints {
-                features.hints.repeatHints(of: slice.number, to: peer, &core, &turn)
-            }
-            SharedEvictions.repeatEvictions(of: slice, to: peer, &core, &turn)
+            features.replicaDidCatchUp(slice.state.streams.all[index].peer, slice, &core, &turn)
         }
         replies.complete(slice, by: replica, &core.peers, &turn)
         return isFirst || (!slice.view.isPrimary && slice.answers.isEmpty)
@@ -501,7 +497,7 @@ struct PrimarySide: ~Copyable {
         _ change: borrowing StateChange,
         to nextPrimary: NodeSlot,
         epoch: UInt32,
-        _ recentWrites: borrowing RecentWrites,
+        _ features: borrowing ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) {
@@ -513,7 +509,7 @@ struct PrimarySide: ~Copyable {
             slice.send(.handOff, on: stream, &turn) { buffer in
                 buffer.appendInteger(epoch)
                 versions.append(to: &buffer)
-                if hasRecentWrites { recentWrites.append(slice.local, to: &buffer, now: time) }
+                if hasRecentWrites { features.appendState(of: slice.local, to: &buffer, now: time) }
             }
         }
         change.state.streams.removeAll()

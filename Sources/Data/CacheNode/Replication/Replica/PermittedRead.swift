@@ -28,7 +28,7 @@ enum PermittedRead {
         let leavesNoTrace = read.options.contains(.leavesNoTrace)
         var found = core.store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: now)
         if found == nil, core.hasDisk {
-            switch ShardDisk.find(read, &core, turn) {
+            switch ShardFeatures.findOnDisk(read, &core, turn) {
             case .hit(let item): found = item
             case .awaitsItem: return .awaitsItem
             case .miss, .elsewhere: break

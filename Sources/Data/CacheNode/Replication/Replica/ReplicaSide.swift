@@ -64,7 +64,7 @@ struct ReplicaSide: ~Copyable {
         replaceSource(change, with: InStream(peer: offer.peer, id: offer.stream, resync: resync))
         core.commit(change)
         resyncs.announceComparison(offer, slice, target, core, &turn)
-        guard answer == .equal else { return resyncs.begin(offer, slice, target, &features.evictions, &core, &turn) }
+        guard answer == .equal else { return resyncs.begin(offer, slice, target, &features, &core, &turn) }
         core.store.beginFollowing(slice: slice.number)
         turn.send(to: target) {
             AcknowledgementFrame(
@@ -75,7 +75,7 @@ struct ReplicaSide: ~Copyable {
             )
             .append(to: &$0)
         }
-        features.evictions.reportMissing(of: slice.number, to: target, &core, &turn)
+        features.didAcknowledge(slice, to: target, &core, &turn)
     }
 
     /// Replaces the stream that the node follows, with its held entries and open pulls.
@@ -158,7 +158,7 @@ struct ReplicaSide: ~Copyable {
             }
             if reordering.count > 0 { return try applyHeld(delivery, &features, &core, &turn) }
         }
-        Self.acknowledge(delivery, &features.evictions, &core, &turn)
+        Self.acknowledge(delivery, &features, &core, &turn)
         return .done
     }
 
@@ -186,7 +186,7 @@ struct ReplicaSide: ~Copyable {
             // The disk has held the entry back again, or the stream has ended.
             if result == .done { break }
         }
-        Self.acknowledge(delivery, &features.evictions, &core, &turn)
+        Self.acknowledge(delivery, &features, &core, &turn)
         return .done
     }
 
@@ -209,17 +209,17 @@ struct ReplicaSide: ~Copyable {
         _ turn: inout Turn
     ) throws(MalformedBytes) -> Result? {
         let slice = delivery.slice
-        if core.hasDisk, features.disk.mustHold(entry, isResumed: isResumed, core, now: turn.now.instant),
+        if features.mustHold(entry, isResumed: isResumed, core, now: turn.now.instant),
             hold(entry, body: body, slice)
         {
-            features.disk.noteHeld(slice, &core)
+            features.didHold(slice, &core)
             return .done
         }
         guard !slice.isComplete || entry.watermark == slice.watermark else {
             refuseMismatch(delivery, &core, &turn)
             return .done
         }
-        if entry.kind == .snapshotEnd, try Self.forgetsFlushes(before: entry, slice, features, &core) {
+        if entry.kind == .snapshotEnd, try features.restartsResync(before: entry, slice, &core) {
             leaveStream(slice, &core)
             Self.refuse(delivery.stream, of: slice, delivery.target, &turn)
             return .done
@@ -231,7 +231,7 @@ struct ReplicaSide: ~Copyable {
     @inline(__always)
     private static func acknowledge(
         _ delivery: Delivery,
-        _ evictions: inout SharedEvictions,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) {
@@ -246,20 +246,7 @@ struct ReplicaSide: ~Copyable {
                 to: &$0
             )
         }
-        if evictions.hasMissingItems {
-            evictions.reportMissing(of: slice.number, to: delivery.target, &core, &turn)
-        }
-    }
-
-    /// Whether a resync has to begin again, because this node's own flushes may have hidden items that it was sent.
-    private static func forgetsFlushes(
-        before end: EntryFrame,
-        _ slice: ShardSlice,
-        _ features: borrowing ShardFeatures,
-        _ core: inout ShardCore
-    ) throws(MalformedBytes) -> Bool {
-        var reader = ByteReader(end.payload)
-        return features.flushes.forgetFlushes(of: slice.number, beyond: try SliceVersions(&reader), &core)
+        features.didAcknowledge(slice, to: delivery.target, &core, &turn)
     }
 
     // MARK: - The content of entries
@@ -277,7 +264,7 @@ struct ReplicaSide: ~Copyable {
             let (hash, version) = try Self.applyWrite(entry.kind, &reader, slice, &core, turn.now)
             slice.countReplicatedWrite(hash: hash, version: version, isTentative: entry.isTentative)
         case .snapshot: try ResyncPuller.restoreItems(&reader, slice, &core, turn.now)
-        case .flushRules: try ShardFlushes.apply(&reader, to: slice, &core)
+        case .flushRules: try features.applyFlushRules(&reader, to: slice, &core)
         case .part: try resyncs.applyPart(&reader, slice, &core, turn.now)
         case .snapshotEnd: try resyncs.finish(entry, &reader, slice, &core, turn.now)
         case .handOff:
@@ -286,7 +273,7 @@ struct ReplicaSide: ~Copyable {
             guard slice.isComplete else { throw MalformedBytes() }
             core.store.adopt(versions, of: slice.number)
             if reader.remaining > 0 {
-                try features.recentWrites.replace(slice.local, from: &reader, now: turn.context.monotonicMilliseconds)
+                try features.restoreState(of: slice.local, from: &reader, now: turn.context.monotonicMilliseconds)
             }
             slice.noteGrant(epoch: epoch)
         case .dismiss: slice.noteDismissal(try reader.integer())

@@ -19,13 +19,13 @@ struct ResyncPuller {
         _ offer: StreamOffer,
         _ slice: ShardSlice,
         _ target: Turn.Target,
-        _ evictions: inout SharedEvictions,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) {
         let resync = PullQueue.Resync(slice: slice.number, stream: offer.stream)
         if slice.view.isInSync {
-            pull(resync, target, &evictions, &core, &turn)
+            pull(resync, target, &features, &core, &turn)
         } else {
             pulls.append(resync)
             turn.send(to: target) {
@@ -37,7 +37,7 @@ struct ResyncPuller {
     /// Asks for parts while `allowance` is positive, and subtracts their bytes from it. Comparisons get what resyncs leave.
     mutating func pullParts(
         allowance: inout Int,
-        _ evictions: inout SharedEvictions,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) {
@@ -47,7 +47,7 @@ struct ResyncPuller {
                 continue
             }
             if peer.isReachable {
-                allowance -= pull(resync, .peer(source), &evictions, &core, &turn)
+                allowance -= pull(resync, .peer(source), &features, &core, &turn)
             } else {
                 pulls.append(resync)
             }
@@ -65,7 +65,7 @@ struct ResyncPuller {
             allowance -= pull(
                 PullQueue.Resync(slice: number, stream: source.id),
                 .peer(source.peer),
-                &evictions,
+                &features,
                 &core,
                 &turn
             )
@@ -86,7 +86,7 @@ struct ResyncPuller {
     private mutating func pull(
         _ resync: PullQueue.Resync,
         _ target: Turn.Target,
-        _ evictions: inout SharedEvictions,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) -> Int {
@@ -106,8 +106,7 @@ struct ResyncPuller {
                 now: now
             )
         } else if let comparison = slice.state.source?.comparison {
-            // Without these reports, the primary would send an item again, and then evict it.
-            evictions.send(&core, &turn)
+            features.willCompare(&core, &turn)
             request = comparison.request(of: slice.number, in: core.store, inventoryMax: inventoryMax, now: now)
         } else {
             return 0

@@ -37,16 +37,16 @@ struct ResyncServer {
         _ slice: ShardSlice,
         on index: Int,
         records: DiskBatch?,
-        _ disk: inout ShardDisk,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) -> Bool {
         guard request.comparison == nil else {
-            return sendPart(request, slice, on: index, records: records, &disk, &core, &turn)
+            return sendPart(request, slice, on: index, records: records, &features, &core, &turn)
         }
         let change = slice.beginChange()
         if change.state.streams.acceptPull(at: index),
-            sendPart(request, slice, on: index, records: records, &disk, &core, &turn)
+            sendPart(request, slice, on: index, records: records, &features, &core, &turn)
         {
             Self.sendEnd(slice, on: index, core, &turn)
         }
@@ -60,7 +60,7 @@ struct ResyncServer {
         _ slice: ShardSlice,
         on index: Int,
         records: DiskBatch?,
-        _ disk: inout ShardDisk,
+        _ features: inout ShardFeatures,
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) -> Bool {
@@ -74,9 +74,9 @@ struct ResyncServer {
         if records == nil, method != .unavailable, core.store.hasItemsOnDisk {
             let (items, lost) = writer.diskItems(in: core.store)
             // The part ends before the first lost item, and the replica asks again.
-            for hash in lost { disk.repairs.repair(hash, &core, &turn) }
+            for hash in lost { features.repairIfLost(hash, &core, &turn) }
             if !items.isEmpty {
-                disk.request(
+                features.requestRecords(
                     items,
                     for: .pull(slice: slice.number, stream: stream.id, from: stream.peer, request),
                     core
@@ -84,10 +84,7 @@ struct ResyncServer {
                 return false
             }
         }
-        // The part confirms items on disk without their keys. By the end of the resync, their rule may be gone here.
-        if request.comparison == nil, core.configuration.rules.resyncsCarryFlushRules {
-            ShardFlushes.send(core.store.flushRules[slice.number], of: slice, on: index, &turn)
-        }
+        if request.comparison == nil { features.willSendPart(of: slice, on: index, core, &turn) }
         let start = turn.bytes.count
         var result: PartWriter.Result = ([], 0)
         var reads: [UInt64] = []
@@ -101,8 +98,7 @@ struct ResyncServer {
                 return result
             }
         }
-        // Stubs that the replica has recovered from its disk count as unread.
-        if core.hasDisk, request.comparison == nil { AccessReports.send(reads, to: stream.peer, &core, &turn) }
+        if request.comparison == nil { features.didSendPart(reads: reads, to: stream.peer, &core, &turn) }
         core.counters.snapshotBytes += UInt64(turn.bytes.count - start)
         core.peers.recordResync(bytes: turn.bytes.count - start, to: stream.replica)
         return result.next == PullRequest.end

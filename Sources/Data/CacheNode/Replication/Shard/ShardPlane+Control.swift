@@ -14,11 +14,11 @@ extension ShardPlane {
     /// Adopts a new ring.
     package mutating func follow(_ topology: Topology) {
         core.follow(topology)
-        features.evictions.follow(core.placement)
+        features.follow(core.placement)
     }
 
     package mutating func adoptCacheAside(of topology: Topology, _ context: Context) {
-        features.cacheAside.adopt(topology, core, context)
+        features.adoptCacheAside(of: topology, core, context)
     }
 
     /// Records how far the node has applied the log. The slices' views follow.
@@ -29,10 +29,7 @@ extension ShardPlane {
     }
 
     /// See `ReplicationCommand.flush`.
-    package mutating func flush(by rule: FlushRule, _ turn: inout Turn) {
-        features.flushes.applyToAllSlices(rule, &core, &turn)
-        features.didFlush(rule.filter, core, turn.context)
-    }
+    package mutating func flush(by rule: FlushRule, _ turn: inout Turn) { features.flush(by: rule, &core, &turn) }
 
     /// Begins to hand off all slices, and accepts no new ones.
     package mutating func stop() {
@@ -52,7 +49,7 @@ extension ShardPlane {
     /// - Parameter spare: an empty store, which is exchanged for the shard's. Unmapping takes long, so the caller destroys
     ///   that one after it has released the lock.
     mutating func checkpoint(exchanging spare: inout Shard, _ turn: inout Turn) -> (image: ShardImage, part: [UInt8]) {
-        let part = ShardCheckpoint.encode(core, features.recentWrites, turn.context)
+        let part = ShardCheckpoint.encode(core, features, turn.context)
         let image = core.store.image
         if core.configuration.clusterRules.checkpointEndsService {
             swap(&core.store, &spare)
@@ -63,7 +60,7 @@ extension ShardPlane {
 
     /// See `ShardCheckpoint.restore`.
     mutating func restore(_ part: Range<Int>, from reader: inout ByteReader, now: Instant) throws(MalformedBytes) {
-        try ShardCheckpoint.restore(part, from: &reader, &features.recentWrites, &core, now: now)
+        try ShardCheckpoint.restore(part, from: &reader, &features, &core, now: now)
     }
 
     /// Visits the slices that may have been written since the previous call, each with the version of its newest write and

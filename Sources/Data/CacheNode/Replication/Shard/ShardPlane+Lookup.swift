@@ -36,7 +36,7 @@ extension ShardPlane {
             turn.useLease()
             if read.verb == .get {
                 if let item = core.store.find(hash: read.hash, key: read.key, now: turn.now) {
-                    defer { didRead(read, isHit: true, &turn) }
+                    defer { features.didAccess(read, core, &turn) }
                     return .hit(use(item, false))
                 }
             } else if read.verb == .metaGet {
@@ -48,34 +48,27 @@ extension ShardPlane {
                     now: turn.now
                 ) {
                     if read.needsPrimaryWrite(item) { return .elsewhere }
-                    defer { if !leavesNoTrace { didRead(read, isHit: true, &turn) } }
+                    defer { if !leavesNoTrace { features.didAccess(read, core, &turn) } }
                     return .hit(use(item, false))
                 }
             } else if let item = core.store.peekItem(hash: read.hash, key: read.key, now: turn.now), !item.isOnDisk {
                 return .hit(use(item, false))
             }
             guard core.hasDisk else {
-                if features.grants.holdsValue(read.hash, local) { return .elsewhere }
-                if read.isAccess { didRead(read, isHit: false, &turn) }
+                guard features.admitMiss(read, local, core, &turn) else { return .elsewhere }
                 return .miss
             }
         }
-        switch isPermitted ? PermittedRead.find(read, &core, &turn) : ShardDisk.find(read, &core, turn) {
+        switch isPermitted ? PermittedRead.find(read, &core, &turn) : ShardFeatures.findOnDisk(read, &core, turn) {
         case .hit(let item):
-            defer { if read.isAccess { didRead(read, isHit: true, &turn) } }
+            defer { if read.isAccess { features.didAccess(read, core, &turn) } }
             return .hit(use(item, isPermitted))
         case .miss:
-            if features.grants.holdsValue(read.hash, local) { return .elsewhere }
-            if read.isAccess { didRead(read, isHit: false, &turn) }
+            guard features.admitMiss(read, local, core, &turn) else { return .elsewhere }
             return .miss
         case .elsewhere: return .elsewhere
         case .awaitsItem: return .awaitsItem
         }
-    }
-
-    @inline(__always)
-    private mutating func didRead(_ read: KeyRead, isHit: Bool, _ turn: inout Turn) {
-        features.sampling.didRead(hash: read.hash, key: read.key, isHit: isHit, core, &turn)
     }
 
     /// Executes a plain read as a replica whose primary is silent.
@@ -136,7 +129,7 @@ extension ShardPlane {
             guard !item.isTombstone, item.tenant == tenant else { return goesOn(buffer.count) }
             if !item.isOnDisk {
                 ListedItem(item, now: context.now).append(to: &buffer)
-            } else if let bytes = features.disk.takeListed(item) {
+            } else if let bytes = features.takeListed(item) {
                 buffer.append(bytes)
             } else {
                 lacking = PullRequest.cursor(of: item.hash)
@@ -155,7 +148,7 @@ extension ShardPlane {
         _ allowance: inout ReadAhead,
         _ now: Now
     ) {
-        features.disk.readAhead(slice, from: position, tenant: tenant, &allowance, core, now)
+        features.readAhead(slice, from: position, tenant: tenant, &allowance, core, now)
     }
 
     func diskItem(hash: UInt64, now: Now) -> DiskItem? { core.store.diskItem(hash: hash, now: now) }
@@ -165,7 +158,7 @@ extension ShardPlane {
     /// See `ItemRepairer.discard`.
     @discardableResult
     mutating func discard(unreadable item: DiskItem, now: Now) -> Bool {
-        features.disk.repairs.discard(unreadable: item, &core, now: now)
+        features.discard(unreadable: item, &core, now: now)
     }
 }
 

@@ -33,7 +33,7 @@ extension ShardPlane {
     func prefetchSlice(_ slice: Int, isWrite: Bool) {
         let local = core.local(slice)
         core.states.prefetchLevel(local)
-        if isWrite { features.recentWrites.prefetch(local) }
+        if isWrite { features.prefetchWrite(local) }
         guard core.states.hasListeners else { return }
         primary.replies.prefetch(local)
         if case .nearest = core.configuration.reads {

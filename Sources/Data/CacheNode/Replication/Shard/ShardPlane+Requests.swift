@@ -18,11 +18,7 @@ extension ShardPlane {
         let (slice, now) = (core.slice(ofKey: hash), turn.now)
         if frame.isRead, let execution = read(frame, hash: hash, slice, origin, peer, &turn) { return execution }
         if let refusal = primary.admit(frame, hash: hash, slice, &core, &turn) { return refusal }
-        if features.grants.count > 0, core.configuration.rules.writesRevokeGrants,
-            let until = features.grants.revoke(hash, for: origin.worker, &core, &turn)
-        {
-            return .awaitsHolders(until: until)
-        }
+        if let until = features.delayWrite(hash, origin, &core, &turn) { return .awaitsHolders(until: until) }
         var operation = frame.operation(hash: hash, now: now)
         switch features.willWrite(&operation, of: frame, slice, &core, &turn) {
         case .proceed: break
@@ -53,24 +49,35 @@ extension ShardPlane {
         switch lookUp(read, as: .primary, mayUsePermit: true, &turn, use: { (frame.outcome(ofHit: $0, now: now), $1) })
         {
         case .hit(let (outcome, isPermitted)):
-            features.cacheAside.didFind(frame)
+            features.didHit(frame)
             return isPermitted ? .done(outcome) : primary.answer(outcome, to: frame, hash: hash, origin, &core, &turn)
         case .miss: return answerMiss(frame, hash: hash, origin, &turn)
         case .awaitsItem: return .awaitsItem
         case .elsewhere:
-            if features.grants.holdsValue(hash, slice.local), core.serves(slice.number), turn.mayServe {
-                return readAfterHolders(frame, hash: hash, origin, peer, &turn)
+            switch features.didDeclineRead(hash, slice, origin, &core, &turn) {
+            case .proceed: return nil
+            case .retry: return executeAgain(frame, hash: hash, origin, peer, &turn)
+            case .later: return postpone(hash, from: peer, now)
+            case .awaitsHolders(let until): return .awaitsHolders(until: until)
             }
-            guard core.hasDisk, core.serves(slice.number), turn.mayServe else { return nil }
-            return features.disk.repairs.repair(hash, &core, &turn) ? postpone(hash, from: peer, now) : nil
         }
     }
 
-    /// A node restarts only after its requests have ended, so these must not wait for an item that returns with it.
+    /// Keeps the rare recursion out of `execute`.
+    @inline(never)
+    private mutating func executeAgain(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ origin: Origin,
+        _ peer: PeerNumber,
+        _ turn: inout Turn
+    ) -> Execution {
+        execute(frame, hash: hash, origin: origin, from: peer, &turn)
+    }
+
     @inline(never)
     private mutating func postpone(_ hash: UInt64, from peer: PeerNumber, _ now: Now) -> Execution {
-        let isStopping = peer == .none ? core.placement.isStopping : core.peers[peer]?.isStopping == true
-        if core.hasDisk, isStopping { features.disk.repairs.stopAwaitingReplica(for: hash, &core, now: now) }
+        features.didPostpone(hash, from: peer, &core, now)
         return .later
     }
 
@@ -95,7 +102,7 @@ extension ShardPlane {
 
     /// Handles the close of the client that was to refill a key.
     mutating func endRefill(_ frame: RequestFrame, _ turn: inout Turn) {
-        features.cacheAside.endRefill(frame, core, &turn)
+        features.endRefill(frame, core, &turn)
     }
 
     /// See `NearValidator.response`.
@@ -116,7 +123,7 @@ extension ShardPlane {
     /// Nil if the request may go to `execute`.
     @inline(__always)
     func refusal(of frame: RequestFrame, hash: UInt64, _ context: Context) -> LateWrite? {
-        LateWrite.find(frame, hash: hash, features.recentWrites, core, context)
+        features.refusal(of: frame, hash: hash, core, context)
     }
 
     /// Flushes a slice. A pending flush completes with the status `done`.
@@ -127,9 +134,7 @@ extension ShardPlane {
             core.counters.flushRuleRefusals += 1
             return .awaitsSweep
         }
-        if core.configuration.rules.flushesRevokeGrants, features.grants.revoke(slice.local, &core.counters, &turn) {
-            return .elsewhere
-        }
+        if features.delayFlush(slice, &core, &turn) { return .elsewhere }
         let isRepeated = flush.exptime == 0 && primary.isFlushedEverywhere(slice, core)
         let execution = isRepeated ? .done : primary.flush(slice, flush, origin, &core, &turn)
         features.didFlush(slice, flush, isRepeated: isRepeated, core, turn.context)

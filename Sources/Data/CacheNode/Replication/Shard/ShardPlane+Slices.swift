@@ -17,7 +17,7 @@ extension ShardPlane {
         let isEmptied = change.state.apply(view, core.configuration.rules)
         if isEmptied {
             empty(slice, now: turn.now.instant)
-            features.grants.didLose(slice.local, &core.counters, &turn)
+            features.didLose(slice, &core, &turn)
         }
         if !hasServed, isForeign(slice) { return change.endWithCurrentSummary() }
         if isEmptied {
@@ -42,7 +42,6 @@ extension ShardPlane {
         // A write that was sent before may have been executed by a primary that is gone. A retry must not repeat it.
         if core.configuration.clusterRules.failsUnknownWrites { core.requests.restart(slice.number, at: now) }
         replica.leaveStream(slice, &core)
-        features.endService(slice)
         if core.itemCount(of: slice.number) > 0 { core.counters.emptied += 1 }
         while !core.store.drop(slice: slice.number, limit: 4096) {}
         core.store.scheduleFlush(slice: slice.number, atUnixMilliseconds: 0)
@@ -53,8 +52,7 @@ extension ShardPlane {
     /// Ends the service of a slice without a handoff. The outcome of its pending writes is unknown.
     private mutating func lose(_ slice: ShardSlice, _ turn: inout Turn) {
         primary.lose(slice, &core, &turn)
-        features.grants.didLose(slice.local, &core.counters, &turn)
-        features.endService(slice)
+        features.didLose(slice, &core, &turn)
     }
 
     /// Resets all slices when the node joins another log, in which its former roles and items are invalid.
@@ -82,7 +80,7 @@ extension ShardPlane {
         core.counters.visitedSlices += 1
         primary.refreshReaders(change, &core, &turn)
         if let own = slice.view.own, slice.leads {
-            let isHeld = awaitsHolders(toRelease: slice, &turn)
+            let isHeld = slice.view.isPrevious && !slice.view.isPrimary && features.prepareTransfer(slice, &core, &turn)
             while let step = primary.nextStep(change, own, isHeld: isHeld, &waiting, &core, turn.context) {
                 carryOut(step, change, &turn)
             }
@@ -114,13 +112,11 @@ extension ShardPlane {
             primary.beginService(change, &core, &turn)
         case .release(let nextPrimary, let epoch):
             features.willHandOff(&core, &turn)
-            PrimarySide.handOff(change, to: nextPrimary, epoch: epoch, features.recentWrites, &core, &turn)
+            PrimarySide.handOff(change, to: nextPrimary, epoch: epoch, features, &core, &turn)
             features.endService(slice)
         case .propose(let proposal):
             // The holders usually confirm before the log has the entry, so the release need not wait.
-            if proposal.kind == .transfer, core.configuration.rules.handoffsRevokeGrants {
-                features.grants.revoke(slice.local, &core.counters, &turn)
-            }
+            if proposal.kind == .transfer { features.prepareTransfer(slice, &core, &turn) }
             turn.signals.append(
                 .proposes(proposal, slice: slice.number, logNumber: core.applied[slice.number].logNumber)
             )

@@ -80,7 +80,7 @@ extension ShardPlane {
         records: DiskBatch?,
         _ turn: inout Turn
     ) {
-        let isOver = primary.resyncs.answer(request, slice, on: index, records: records, &features.disk, &core, &turn)
+        let isOver = primary.resyncs.answer(request, slice, on: index, records: records, &features, &core, &turn)
         if isOver { noteCompared(slice, on: index, &turn) }
     }
 
@@ -155,8 +155,8 @@ extension ShardPlane {
 
     /// Applies held entries while the disk keeps up. Returns whether nothing waits for the disk afterwards.
     mutating func resumeHeldStreams(_ turn: inout Turn) -> Bool {
-        for _ in 0..<min(features.disk.heldSliceCount, Self.slicesPerStep) {
-            guard let slice = features.disk.takeHeldSlice(core, now: turn.now.instant) else { break }
+        for _ in 0..<min(features.heldSliceCount, Self.slicesPerStep) {
+            guard let slice = features.takeHeldSlice(core, now: turn.now.instant) else { break }
             guard let delivery = ReplicaSide.Delivery(resuming: slice, core.peers) else { continue }
             do {
                 while try replica.applyHeld(delivery, &features, &core, &turn) == .handedOff {
@@ -166,12 +166,12 @@ extension ShardPlane {
                 replica.refuseMismatch(delivery, &core, &turn)
             }
         }
-        return features.disk.isIdle
+        return features.isDiskIdle
     }
 
     /// See `ResyncPuller.pullParts`.
     mutating func pullParts(allowance: inout Int, _ turn: inout Turn) {
-        replica.resyncs.pullParts(allowance: &allowance, &features.evictions, &core, &turn)
+        replica.resyncs.pullParts(allowance: &allowance, &features, &core, &turn)
     }
 
     // MARK: - At either
@@ -179,34 +179,20 @@ extension ShardPlane {
     /// Applies a peer's access hints, which are all for this shard's slices.
     package mutating func receive(_ frame: AccessesFrame, _ range: Range<Int>, from peer: PeerNumber, _ now: Now) {
         let isReader = core.peers.slot(of: peer).map(primary.readers.isReader) ?? false
-        AccessReports.receive(frame, range, from: peer, isReader: isReader, &core, now)
+        features.receive(frame, range, from: peer, isReader: isReader, &core, now)
     }
 
     /// Continues the work that has waited for these records.
     mutating func finish(_ job: DiskJob, _ batch: DiskBatch, _ turn: inout Turn) {
-        let now = turn.now
-        for item in batch.unreadable { discard(unreadable: item, now: now) }
-        for item in job.items { if let record = batch[item.hash] { core.store.removeIfFlushed(record) } }
-        switch job.purpose {
-        case .pull(let number, let stream, let peer, let request):
-            let slice = core.slice(number)
-            guard let index = slice.stream(stream, to: peer) else { return }
-            if batch.isAbandoned {
-                if request.comparison != nil { return endComparison(slice, stream: stream, with: peer, &turn) }
-                // The replica will count as in sync, so the primary must not keep what it cannot send.
-                for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: now) }
-            }
-            answer(request, slice, on: index, records: batch, &turn)
-        case .restore(let peer):
-            for item in job.items {
-                SharedEvictions.restore(item.hash, at: peer, records: batch, &features.disk, &core, &turn)
-                if let record = batch[item.hash] { core.store.renew(overruling: record, now: now) }
-            }
-        case .repair(let frame, let peer):
-            for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: now) }
-            features.disk.receive(frame, from: peer, records: batch, &core, &turn)
-        case .listing: features.disk.finishListing(job.items, batch, core, now)
-        case .flushSweep: features.flushes.confirm(batch, &core, now: now.instant)
+        features.didReadRecords(of: job, batch, &core, &turn)
+        guard case .pull(let number, let stream, let peer, let request) = job.purpose else { return }
+        let slice = core.slice(number)
+        guard let index = slice.stream(stream, to: peer) else { return }
+        if batch.isAbandoned {
+            if request.comparison != nil { return endComparison(slice, stream: stream, with: peer, &turn) }
+            // The replica will count as in sync, so the primary must not keep what it cannot send.
+            for item in job.items where batch[item.hash] == nil { discard(unreadable: item, now: turn.now) }
         }
+        answer(request, slice, on: index, records: batch, &turn)
     }
 }

@@ -91,7 +91,7 @@ package struct ShardPlane: ~Copyable {
     mutating func continueTick(_ pass: inout SliceSchedule.Pass, _ turn: inout Turn) -> Bool {
         for _ in 0..<Self.slicesPerStep {
             guard let slice = core.nextSlice(of: &pass, mayResync: primary.resyncs.hasRoom(core)) else {
-                if features.flushes.advance(&features.disk, &core, now: turn.now.instant) { return true }
+                if features.continueTick(&core, now: turn.now.instant) { return true }
                 finishTick(&turn)
                 return false
             }
@@ -115,7 +115,7 @@ package struct ShardPlane: ~Copyable {
         advancedAt = now
         if turn.context.mayServe { awaitsClusterTime = false }
         if !awaitsClusterTime { core.store.advance(now: turn.now, budget: 256 * max(1, min(turns, 24))) }
-        if core.hasDisk { features.disk.repairs.advance(&core, &turn) }
+        features.finishTick(&core, &turn)
     }
 
     /// Gives free resync slots to the slices that wait for one.
@@ -129,6 +129,6 @@ package struct ShardPlane: ~Copyable {
     /// Whether the timer tick has only housekeeping to do.
     package var isQuiet: Bool {
         primary.replies.waiting.isEmpty && core.schedule.isIdle && core.drops.isEmpty && replica.resyncs.pulls.isIdle
-            && features.disk.repairs.isIdle && core.store.flushRules.isEmpty
+            && features.isQuiet && core.store.flushRules.isEmpty
     }
 }

@@ -38,22 +38,19 @@ extension ShardTable {
             inRuns(
                 count: frame.count,
                 hash: { frame[$0] },
-                { shard, range in
-                    shard.receive(frame, range, from: peer, turn.now)
-                    shard.features.sampling.sampleReplicaReads(frame, range, shard.core, now: turn.now)
-                }
+                { $0.receive(frame, $1, from: peer, turn.now) }
             )
         case .evictions:
             let frame = try EvictionsFrame(body)
             inRuns(
                 count: frame.count,
                 hash: { frame[$0].hash },
-                { SharedEvictions.receive(frame, $1, from: peer, &$0.features.disk, &$0.core, &turn) }
+                { $0.features.receive(frame, $1, from: peer, &$0.core, &turn) }
             )
         case .repair:
             let frame = try RepairFrame(body)
             withShard(index(of: Slice.index(of: frame.wanted.hash))) {
-                $0.features.disk.receive(frame, from: peer, &$0.core, &turn)
+                $0.features.receive(frame, from: peer, &$0.core, &turn)
             }
         default:
             return false

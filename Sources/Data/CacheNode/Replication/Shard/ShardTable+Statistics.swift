@@ -70,15 +70,15 @@ extension ShardTable {
     }
 
     /// The counts of cache-aside by configured prefix; empty while it is off.
-    package func cacheAsideCounts() -> [String: CacheAsideCounts] { sum { $0.features.cacheAside.counts } }
+    package func cacheAsideCounts() -> [String: CacheAsideCounts] { sum { $0.features.cacheAsideCounts } }
 
     /// The counts of observe mode by prefix.
-    package func observedCounts() -> [String: ObservedCounts] { sum { $0.features.cacheAside.observedCounts } }
+    package func observedCounts() -> [String: ObservedCounts] { sum { $0.features.observedCounts } }
 
     /// The exceptions of cache-aside that a miss or write has matched, sorted.
     package func matchedExceptions() -> [String] {
         var matched: [String] = []
-        withEach { matched += $0.features.cacheAside.exceptions.matched }
+        withEach { matched += $0.features.matchedExceptions }
         return CacheAsideSettings.sorted(matched)
     }
 
