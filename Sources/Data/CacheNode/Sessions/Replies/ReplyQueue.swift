@@ -141,7 +141,7 @@ struct ReplyQueue: ~Copyable {
     /// Compacts `held`, which would otherwise keep growing while some reply is always waiting.
     private mutating func packHeld() {
         var packed = ByteBuffer(capacity: heldBytes)
-        for index in places.indices where places[index].isDone {
+        for index in places.indices where places[index].isDone && places[index].count > 0 {
             let place = places[index]
             places[index].start = packed.count
             packed.append(UnsafeRawBufferPointer(rebasing: held.bytes[place.start..<place.end]))
