@@ -80,7 +80,7 @@ enum Catalogue {
     @Test func `a full store stops evicting when compression is turned on`() {
         let store = store(.off)
         write(0..<12_000, to: store)
-        #expect(store.image.shards[0].compression == nil, "release 0.4 could not read the image")
+        #expect(store.image.shards[0].compression == nil)
         let before = store.statistics
         store.shards[0].compression = .whenFull
         write(12_000..<16_000, to: store)

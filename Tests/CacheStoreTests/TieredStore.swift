@@ -49,7 +49,6 @@ final class TieredStore {
 
     private func enable() {
         (cleaner, reads, flights) = (DiskCleaner(store.pool), DiskBatchQueue(), [])
-        log.setEnabled(true)
         log.setLabel(Self.label)
         for shard in 0..<store.count { store.shards[shard].recordsEvictions = true }
     }

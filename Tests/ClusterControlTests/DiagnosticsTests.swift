@@ -54,7 +54,6 @@ import Testing
         )
         report.settings = ClusterSettings(replicas: 1, partitionCode: 0, fenceDelayMilliseconds: 600)
             .with(CacheAsideSettings(prefixes: (10..<74).map { "\($0)" + String(repeating: "x", count: 248) }))
-        report.settingsLayout = .tagged
         report.diagnostics = NodeDiagnostics()
         report.diagnostics?.savedSliceWaitSeconds = 86_400
         report.diagnostics?.problems = [.openMissOverflow, .falseMisses, .droppedDeletes]
@@ -63,19 +62,6 @@ import Testing
         let (kind, body, _) = try #require(try Frame.next(in: buffer.bytes))
         #expect(try ControlMessage(kind, body) == .report(report))
         withExtendedLifetime(buffer) {}
-    }
-
-    @Test func `a report in the layout of release 0_3 has no trace of cache-aside`() {
-        func encoded(_ cacheAside: CacheAsideSettings) -> [UInt8] {
-            var report = NodeReport()
-            report.settings = ClusterSettings(replicas: 1, partitionCode: 0, fenceDelayMilliseconds: 600).with(
-                cacheAside
-            )
-            var buffer = ByteBuffer()
-            ControlMessage.report(report).append(to: &buffer)
-            return buffer.array()
-        }
-        #expect(encoded(.init(prefixes: ["*"])) == encoded(.init()))
     }
 
     @Test func `an overflow of open misses is a warning with the node and the remedy`() throws {

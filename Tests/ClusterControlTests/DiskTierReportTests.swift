@@ -15,17 +15,13 @@ import Testing
 
     // MARK: - Reports
 
-    private func report(
-        _ layout: ClusterSettings.Layout,
-        _ tier: DiskTierReport?,
-        prefixes: [String] = []
-    ) -> NodeReport {
+    private func report(_ tier: DiskTierReport?, prefixes: [String] = []) -> NodeReport {
         var report = NodeReport()
         let caller = String(repeating: "x", count: DrainStamp.byBytesMax)
         report.drain = DrainStamp(number: 1, unixMilliseconds: 1, by: caller)
         report.settings = ClusterSettings(replicas: 1, partitionCode: 0, fenceDelayMilliseconds: 600)
             .with(CacheAsideSettings(prefixes: prefixes))
-        (report.settingsLayout, report.diagnostics, report.diskTier) = (layout, NodeDiagnostics(), tier)
+        (report.diagnostics, report.diskTier) = (NodeDiagnostics(), tier)
         return report
     }
 
@@ -45,23 +41,14 @@ import Testing
         var tier = Self.tier(live: 5, items: 3)
         (tier.state, tier.usedBytes) = (state, 7)
         (tier.problems, tier.limitations) = ([.failedWrites, .exhaustedBudget], [.lacksAIO])
-        let report = report(.tagged, tier, prefixes: prefixes)
+        let report = report(tier, prefixes: prefixes)
         #expect(try decoded(encoded(report)) == .report(report))
     }
 
-    @Test func `for release 0_3 only the size travels, in fields that it skips`() throws {
-        func text(_ frame: [UInt8]) -> ArraySlice<UInt8> {
-            frame.dropFirst(Frame.fieldsOffset + Int(frame[Frame.headerBytes]))
-        }
-        let frame = encoded(report(.fixed, Self.tier(live: 5)))
-        #expect(text(frame) == text(encoded(report(.fixed, nil))))
-        #expect(try decoded(frame) == .report(report(.fixed, DiskTierReport(sizeBytes: 100 << 30))))
-    }
-
     @Test func `a truncated tier and an absurd size are malformed`() {
-        let frame = encoded(report(.tagged, Self.tier()))
+        let frame = encoded(report(Self.tier()))
         #expect(throws: MalformedBytes.self) { try decoded(frame.dropLast()) }
-        #expect(throws: MalformedBytes.self) { try decoded(encoded(report(.tagged, Self.tier(size: .max)))) }
+        #expect(throws: MalformedBytes.self) { try decoded(encoded(report(Self.tier(size: .max)))) }
     }
 
     // MARK: - Problems
@@ -107,15 +94,12 @@ import Testing
         #expect(troubled.warnings == [])
     }
 
-    @Test func `a waiting tier is a warning only because of the cluster version`() {
-        var waiting = condition {
+    @Test func `a waiting tier is no warning`() {
+        let waiting = condition {
             $0.members[0].diskTier?.state = .waiting
             $0.members[2].diskTier = nil
         }
         #expect(waiting.warnings == [])
-        waiting.isBelowDiskTierVersion = true
-        #expect(waiting.warnings.first?.hasPrefix("the disk tier on n1 and n2 is unused") == true)
-        #expect(waiting.diskSetupWarnings == [])
     }
 
     @Test func `only the doctor warns of the setup, and a witness needs no tier`() {

@@ -9,14 +9,14 @@ import Testing
     }
 
     private func tracker() -> ProfileTracker {
-        ProfileTracker(version: .first, settings: settings(1), retryMilliseconds: 100)
+        ProfileTracker(storedVersion: .oldest, settings: settings(1), retryMilliseconds: 100)
     }
 
     @Test func `differing settings are warned about once for each set of values`() {
         var tracker = tracker()
         let warnings = [1, 2, 2, 3, 1, 3].map { tracker.takeWarning(own: settings($0)) }
         #expect(warnings.map { $0 != nil } == [false, true, false, true, false, true])
-        #expect(warnings[1]?.hasSuffix("values after 'henge upgrade finalize', when all members have them") == true)
+        #expect(warnings[1]?.hasSuffix("values when all members have them") == true)
     }
 
     @Test func `the warning names both fence delays`() throws {
@@ -24,6 +24,21 @@ import Testing
         let warning = tracker.takeWarning(own: settings(1, fenceDelay: 2000))
         let words = try #require(warning).split(separator: " ").filter { $0.hasPrefix("fence-delay") }
         #expect(words == ["fence-delay=2000ms,", "fence-delay=600ms;"])
+    }
+
+    @Test func `a node with an old directory uses the formats of the oldest version`() {
+        let tracker = ProfileTracker(storedVersion: .second, settings: settings(1), retryMilliseconds: 100)
+        #expect(tracker.version == .oldest && tracker.storedVersion == .second)
+    }
+
+    @Test func `after a finalization, a report with the previous size of CAS values is no difference for a while`() {
+        var (tracker, short) = (tracker(), settings(1))
+        short.hasShortUniques = true
+        tracker.setVersion(.sixth, now: .at(0))
+        _ = tracker.adopt(short, now: .at(0))
+        #expect(tracker.lagsBehindFinalization(settings(1), now: .at(9999)))
+        #expect(!tracker.lagsBehindFinalization(settings(2), now: .at(0)))
+        #expect(!tracker.lagsBehindFinalization(settings(1), now: .at(10_000)))
     }
 
     @Test func `adopting the same settings is no change`() {

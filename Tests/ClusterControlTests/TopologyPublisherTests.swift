@@ -9,11 +9,11 @@ import Testing
     private func publish(_ publisher: inout TopologyPublisher, _ peers: PeerTable, at time: UInt64) -> Topology {
         let ring = DesiredRing(rebalancePauseMilliseconds: 0, now: .at(0))
         let now = Now(instant: .at(time), unixMilliseconds: time)
-        return publisher.publish(peers: peers, ring: ring, clusterVersion: .first, replicas: 1, now: now)
+        return publisher.publish(peers: peers, ring: ring, clusterVersion: .newest, replicas: 1, now: now)
     }
 
     @Test func `a change waits for the interval, unless it is urgent`() {
-        var publisher = TopologyPublisher(own: PeerNumber(1), version: .first, replicas: 1)
+        var publisher = TopologyPublisher(own: PeerNumber(1), version: .newest, replicas: 1)
         _ = publish(&publisher, .sample(members: 2), at: 10)
         #expect(publisher.nextDeadline == .distantFuture)
         publisher.invalidate()
@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test func `changes show in the next topology, and leave the published one as it is`() {
-        var publisher = TopologyPublisher(own: PeerNumber(1), version: .first, replicas: 1)
+        var publisher = TopologyPublisher(own: PeerNumber(1), version: .newest, replicas: 1)
         var peers = PeerTable.sample(members: 3)
         let first = publish(&publisher, peers, at: 10)
         publisher.setPrimary(PeerNumber(2), epoch: 4, of: 7)
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test(arguments: [true, false]) func `a node that joins lets only primaries respond`(isJoining: Bool) {
-        var publisher = TopologyPublisher(own: PeerNumber(1), version: .first, replicas: 1)
+        var publisher = TopologyPublisher(own: PeerNumber(1), version: .newest, replicas: 1)
         var peers = PeerTable.sample(members: 3)
         var own = MemberRecord.sample(1)
         own.lifecycle = isJoining ? .joining : .up

@@ -9,43 +9,43 @@ import Testing
         hasShortUniques: true
     )
 
-    private func encoded(_ settings: ClusterSettings, as layout: ClusterSettings.Layout) -> [UInt8] {
+    enum Layout: CaseIterable { case fixed, tagged }
+
+    private func encoded(_ settings: ClusterSettings, as layout: Layout) -> [UInt8] {
         var buffer = ByteBuffer()
-        settings.append(to: &buffer, as: layout)
+        if layout == .fixed { settings.appendFourBytes(to: &buffer) } else { settings.append(to: &buffer) }
         return buffer.array()
     }
 
-    private func decoded(_ bytes: [UInt8], as layout: ClusterSettings.Layout) -> ClusterSettings? {
+    private func decoded(_ bytes: [UInt8], as layout: Layout) -> ClusterSettings? {
         bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return try? ClusterSettings(&reader, as: layout)
+            return try? layout == .fixed ? ClusterSettings(fourBytes: &reader) : ClusterSettings(&reader)
         }
     }
 
-    @Test(arguments: [600, 10_000] as [UInt64], ClusterSettings.Layout.allCases)
-    func `settings are read as they were written`(delay: UInt64, layout: ClusterSettings.Layout) {
+    @Test(arguments: [600, 10_000] as [UInt64], Layout.allCases)
+    func `settings are read as they were written`(delay: UInt64, layout: Layout) {
         let plain = ClusterSettings(replicas: 2, partition: .safe, fenceDelayMilliseconds: delay)
         for settings in [plain, sample] {
             #expect(decoded(encoded(settings, as: layout), as: layout) == settings)
         }
     }
 
-    @Test func `before cluster version 3 they are the four bytes of release 0_3`() {
-        #expect(encoded(sample, as: .init(.first)) == [2, 0x81, 0xdc, 5])
-        #expect(encoded(sample, as: .init(.second)) == [2, 0x81, 0xdc, 5])
+    @Test func `the fixed layout has the four bytes of release 0_3`() {
+        #expect(encoded(sample, as: .fixed) == [2, 0x81, 0xdc, 5])
     }
 
-    @Test func `sessions and the policy for outages need cluster version 5, and come with it`() {
+    @Test func `sessions and the policy for outages come with the raise of an old log`() {
         var settings = sample
         (settings.sessions, settings.afterOutage) = (SessionPrefixes(["login:"]), .keep)
         #expect(decoded(encoded(settings, as: .tagged), as: .tagged) == settings)
         #expect(settings.text.hasSuffix(" sessions.prefixes=login: after-outage=keep"))
-        #expect(settings.limited(to: .fourth) == sample)
         #expect(sample.raised(from: .fourth, to: .fifth, by: settings) == settings)
-        #expect(sample.raised(from: .third, to: .fourth, by: settings) == sample)
+        #expect(sample.raised(from: .fifth, to: .sixth, by: settings) == sample)
     }
 
-    @Test func `reservations need cluster version 5, and only a valid list is read`() throws {
+    @Test func `only a valid list of reservations is read`() throws {
         var settings = sample
         settings.reservations = try Reservations([
             Reservation(.tenant("a"), permille: 125), Reservation(.sessions, permille: 30),
@@ -54,11 +54,10 @@ import Testing
         #expect(Array(bytes.suffix(12)) == [8, 9, 0, 2, 3, 30, 0, 1, 1, 97, 125, 0])
         #expect(decoded(bytes, as: .tagged) == settings && decoded(bytes.dropLast() + [4], as: .tagged) == nil)
         #expect(settings.text.hasSuffix(" reserve=sessions=3%,tenant:a=12.5%"))
-        #expect(settings.limited(to: .fourth) == sample)
     }
 
-    @Test func `from cluster version 3 on they are tagged fields`() {
-        #expect(encoded(sample, as: .init(.third)) == [4, 1, 1, 0, 2, 2, 1, 0, 1, 3, 2, 0, 0xdc, 5, 4, 1, 0, 32])
+    @Test func `settings are tagged fields`() {
+        #expect(encoded(sample, as: .tagged) == [4, 1, 1, 0, 2, 2, 1, 0, 1, 3, 2, 0, 0xdc, 5, 4, 1, 0, 32])
     }
 
     @Test func `cache-aside is a field only while it is on, and never in the fixed layout`() {
@@ -68,35 +67,25 @@ import Testing
         #expect(decoded(bytes, as: .tagged) == on)
         for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: .tagged) == nil) }
         #expect(encoded(on, as: .fixed) == encoded(sample, as: .fixed))
-        #expect(on.limited(to: .second) == sample && on.limited(to: .third) == on)
     }
 
     @Test(arguments: [
         CacheAsideSettings(prefixes: ["a"], holdOffMilliseconds: 60_000), CacheAsideSettings(observed: ["*"]),
         CacheAsideSettings(prefixes: ["a", "b"], exceptions: ["a1", "a2"], observed: ["c"]),
     ])
-    func `the fields of version 4 are read as written, and version 3 lacks them`(cacheAside: CacheAsideSettings) {
+    func `the hold-off, the exceptions and the observed prefixes are read as written`(cacheAside: CacheAsideSettings) {
         let on = sample.with(cacheAside)
         let bytes = encoded(on, as: .tagged)
-        #expect(decoded(bytes, as: .tagged) == on && on.limited(to: .fourth).cacheAside == cacheAside)
+        #expect(decoded(bytes, as: .tagged) == on)
         for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: .tagged) == nil) }
-        #expect(on.limited(to: .third).cacheAside.requiredVersion <= .third)
     }
 
     @Test(arguments: [[], ["a", "b"]])
-    func `other prefixes without a wait than the default need version 5`(prefixes: [String]) {
+    func `other prefixes without a wait than the default are read as written`(prefixes: [String]) {
         let on = sample.with(CacheAsideSettings(prefixes: ["a"], noWaitPrefixes: prefixes))
         let bytes = encoded(on, as: .tagged)
-        #expect(decoded(bytes, as: .tagged) == on && on.limited(to: .fifth) == on)
+        #expect(decoded(bytes, as: .tagged) == on)
         for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: .tagged) == nil) }
-        for version in [ClusterVersion.third, .fourth] {
-            #expect(on.limited(to: version).cacheAside == CacheAsideSettings(prefixes: ["a"]))
-        }
-    }
-
-    @Test func `a version without exceptions protects no key that is excepted`() {
-        let settings = CacheAsideSettings(prefixes: ["*", "a:", "b:", "c:1"], exceptions: ["a:lock", "c:"])
-        #expect(settings.limited(to: .third) == CacheAsideSettings(prefixes: ["b:"]))
     }
 
     @Test func `nodes agree despite the order of prefixes, and despite the times while it is off`() {
@@ -133,8 +122,8 @@ import Testing
         #expect(decoded(bytes, as: .tagged) == nil)
     }
 
-    @Test(arguments: ClusterSettings.Layout.allCases)
-    func `settings that are cut off are malformed`(layout: ClusterSettings.Layout) {
+    @Test(arguments: Layout.allCases)
+    func `settings that are cut off are malformed`(layout: Layout) {
         let bytes = encoded(sample, as: layout)
         for count in 0..<bytes.count { #expect(decoded(Array(bytes[..<count]), as: layout) == nil) }
     }

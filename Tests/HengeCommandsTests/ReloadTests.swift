@@ -45,49 +45,33 @@ import Testing
         }
     }
 
-    @Test func `a program that could not talk to all members says so before it takes the place of another`()
-        async throws
-    {
-        func code(_ versions: [Int?]) async throws -> Int32 {
-            let members = versions.enumerated().map { place, version in
-                var member = member("n\(place + 1)")
-                member.protocolVersion = version
-                return member
-            }
-            return try await serving(ScriptedNode([cluster("n1", members)])) { address, _ in
-                let recorder = Recorder()
-                var context = recorder.context()
-                context.protocolVersions = 13...14
-                return await run("version --compatible -n \(address)", context)
-            }
+    /// The exit code of `version --compatible`, and its complaints.
+    private func compatibility(
+        clusterVersion: Int?,
+        protocols: [Int?],
+        isReady: Bool = true
+    ) async throws -> (code: Int32, complaints: String) {
+        var status = cluster("n1", protocols.indices.map { member("n\($0 + 1)") })
+        for index in protocols.indices { status.members[index].protocolVersion = protocols[index] }
+        (status.clusterVersion, status.ready) = (clusterVersion, isReady)
+        return try await serving(ScriptedNode([status])) { address, _ in
+            let recorder = Recorder()
+            return (await run("version --compatible -n \(address)", recorder.context()), recorder.complaints)
         }
-        #expect(try await code([13, 14]) == 0)
-        #expect(try await code([13, 12]) == 4)
-        #expect(try await code([nil]) == 4)
     }
 
-    @Test(arguments: [([3, 4], 0), ([3, 2], 4), ([2], 0)])
-    func `a member of a release that is too old is incompatible, unless it is alone`(
-        supported: [Int],
-        code: Int
-    ) async throws {
-        let programs = supported.enumerated().map {
-            UpgradeReport.Member(name: "n\($0 + 1)", supportedVersion: $1, up: true)
-        }
-        var status = cluster("n1", programs.map { member($0.name) })
-        for index in status.members.indices { status.members[index].protocolVersion = 15 }
-        status.upgrade = UpgradeReport(
-            clusterVersion: 2,
-            supportedVersion: supported[0],
-            pending: false,
-            members: programs
-        )
-        let found = try await serving(ScriptedNode([status])) { address, _ in
-            let recorder = Recorder()
-            var context = recorder.context()
-            (context.protocolVersions, context.oldestMemberVersion) = (14...17, 3)
-            return await run("version --compatible -n \(address)", context)
-        }
-        #expect(found == code)
+    @Test func `a program is compatible unless a member uses a newer or an unknown protocol`() async throws {
+        #expect(try await compatibility(clusterVersion: 5, protocols: [18, 19]).code == 0)
+        // A node of 0.6 announces 14 until it has a log.
+        #expect(try await compatibility(clusterVersion: 5, protocols: [18, 14]).code == 0)
+        #expect(try await compatibility(clusterVersion: nil, protocols: [14], isReady: false).code == 0)
+        #expect(try await compatibility(clusterVersion: 7, protocols: [20, 20]).code == 4)
+        #expect(try await compatibility(clusterVersion: 5, protocols: [nil]).code == 4)
+    }
+
+    @Test(arguments: [4, nil])
+    func `a cluster below version 5 is told to finalize first`(version: Int?) async throws {
+        let (code, complaints) = try await compatibility(clusterVersion: version, protocols: [14])
+        #expect(code == 4 && complaints.contains("run 'henge upgrade finalize' first"))
     }
 }

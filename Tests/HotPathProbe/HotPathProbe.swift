@@ -67,7 +67,7 @@ private final class Bench {
                     epochs: Array(repeating: 1, count: Slice.count),
                     ownerCount: 1,
                     desired: Array(repeating: primary, count: Slice.count),
-                    clusterVersion: node == nil ? .first : .newest
+                    clusterVersion: .newest
                 )
             )
         )

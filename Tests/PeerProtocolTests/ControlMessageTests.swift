@@ -35,10 +35,36 @@ import Testing
     @Test func `a report carries the relays of its sender`() throws {
         var report = NodeReport()
         report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
-        report.settingsLayout = .tagged
         report.relaying.relays = [NodeID(high: 1, low: 2): NodeID(high: 3, low: 4)]
         report.relaying.gatewayCount = 5
         #expect(try read(FrameSamples.encoded(ControlMessage.report(report))) == .report(report))
+    }
+
+    @Test func `the four bytes of settings from a node of 0.6 without a log count as no settings`() throws {
+        var buffer = ByteBuffer()
+        let start = Frame.begin(.report, in: &buffer)
+        buffer.append([UInt8](repeating: 0, count: 7 * 4 + 3 * 8) + [2, 0])
+        buffer.append([1, 2, 1, 0xdc, 5] as [UInt8])
+        buffer.append([UInt8](repeating: 0, count: 2 + 4 + 2))
+        buffer.appendInteger(UInt32(1024))
+        Frame.endFields(start, in: &buffer)
+        buffer.appendShortText("")
+        Frame.end(start, in: &buffer)
+        var expected = NodeReport()
+        expected.itemBytesMax = 1024
+        #expect(try read(buffer.array()) == .report(expected))
+    }
+
+    @Test(arguments: [0, 7] as [UInt64])
+    func `a topology of cluster version 1 is empty, and too old if its sender serves`(version: UInt64) throws {
+        var buffer = ByteBuffer()
+        let start = Frame.begin(.topology, in: &buffer)
+        for number in [version, 0] { buffer.appendInteger(number) }
+        buffer.append([1, 0, 1, 0, 0] as [UInt8])
+        Frame.endFields(start, in: &buffer)
+        Frame.end(start, in: &buffer)
+        let update = try Array(buffer.array().dropFirst(Frame.headerBytes)).withUnsafeBytes { try TopologyUpdate($0) }
+        #expect(update.nodes.isEmpty && update.isTooOld == (version != 0))
     }
 
     @Test func `every message is read as it was written`() throws {
@@ -58,7 +84,7 @@ import Testing
 
     @Test func `frames of other families are no control messages`() throws {
         let others: [Frame.Kind] = [
-            .hello, .request, .response, .entry, .acknowledgement, .offer, .resyncRequest, .refusal, .end, .exchange,
+            .hello, .request, .response, .entry, .acknowledgement, .offer, .refusal, .end, .exchange,
             .exchangeReply,
         ]
         for kind in others { #expect(try [0].withUnsafeBytes { try ControlMessage(kind, $0) } == nil) }
@@ -73,6 +99,8 @@ import Testing
                 $0.appendInteger(epoch)
                 $0.appendInteger(UInt64(1))
                 $0.appendInteger(position)
+                $0.appendInteger(UInt64(1))
+                $0.appendInteger(UInt32(1))
                 $0.appendInteger(UInt64(1))
             }
         )
@@ -102,10 +130,11 @@ import Testing
     @Test func `an inventory of broken entries is malformed`() {
         for surplus in 1..<16 {
             let isMalformed = malformed(
-                .resyncRequest,
+                .pull,
                 fields: {
                     $0.appendInteger(UInt16(1))
                     $0.appendInteger(UInt64(1))
+                    PullRequest(bytesMax: 1).appendFields(to: &$0)
                 },
                 rest: { $0.append([UInt8](repeating: 0, count: 32 + surplus)) }
             )

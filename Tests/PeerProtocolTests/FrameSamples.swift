@@ -54,7 +54,6 @@ enum FrameSamples {
         report.blocked = text(90, &random)
         if Bool.random(using: &random) {
             report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
-            report.settingsLayout = Bool.random(using: &random) ? .fixed : .tagged
             report.syncMilliseconds = UInt16(truncatingIfNeeded: random.next())
             report.itemBytesMax = 1 << 20
             report.hold = UpgradeHold(serial: UInt32(truncatingIfNeeded: random.next()), version: 1)
@@ -145,8 +144,6 @@ enum FrameSamples {
             InventoryEntry(hash: random.next(), version: random.next())
         }
         return [
-            .offer(slice: slice(&random), epoch: epoch(&random), stream: random.next(), watermark: watermark(&random)),
-            .resyncRequest(slice: slice(&random), stream: random.next(), inventory: inventory),
             .offer(
                 slice: slice(&random),
                 epoch: 1,
@@ -188,7 +185,7 @@ enum FrameSamples {
         var update = TopologyUpdate()
         (update.version, update.clusterMilliseconds, update.ownerCount) = (random.next(), version(&random), 2)
         if Bool.random(using: &random) {
-            (update.clusterVersion, update.cacheAside.prefixes) = (.third, ["page:", "user:"])
+            update.cacheAside.prefixes = ["page:", "user:"]
         }
         update.nodes = (1...3).map {
             TopologyUpdate.Node(
@@ -361,13 +358,12 @@ enum FrameSamples {
     }
 
     static func readRequest(_ random: inout Xoshiro256) -> ReadRequest {
-        var request = ReadRequest(
+        ReadRequest(
             askedAt: Bool.random(using: &random) ? nil : Instant(nanoseconds: random.next() | 1),
             appliedIndex: random.next(),
-            branch: random.next()
+            branch: random.next(),
+            milliseconds: UInt16(truncatingIfNeeded: random.next())
         )
-        request.milliseconds = UInt16(truncatingIfNeeded: random.next())
-        return request
     }
 
     static func requester(_ random: inout Xoshiro256) -> Requester {
@@ -460,7 +456,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
     case .evictions:
         let frame = try EvictionsFrame(body)
         EvictionsFrame.append((0..<frame.count).map { frame[$0] }[...], to: &buffer)
-    case .offer, .resyncRequest, .pull, .comparison, .refusal, .end:
+    case .offer, .pull, .comparison, .refusal, .end:
         guard let message = try SliceMessage(kind, body) else { throw MalformedBytes() }
         message.append(to: &buffer)
     case .topologyRequest: try TopologyRequest(body).append(to: &buffer)

@@ -98,7 +98,7 @@ import Testing
                 let copy = Array(body[..<count]).withUnsafeBytes { try? rewritten(kind, $0) }
                 switch kind {
                 // These end in bytes without a length of their own.
-                case .request, .response, .entry, .orderReply, .resyncRequest, .pull, .evictions, .log, .question,
+                case .request, .response, .entry, .orderReply, .pull, .evictions, .log, .question,
                     .answer,
                     .topology, .lease, .grantRequest, .grant,
                     // Older nodes omit the last text.

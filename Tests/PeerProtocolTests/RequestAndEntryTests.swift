@@ -56,19 +56,6 @@ import Testing
         if value(0) != 0 { #expect(buffer.bytes[RequestFrame.abandonableOffset(inFrame: buffer.bytes)] == 1) }
     }
 
-    @Test func `the parameters that release 0_3 leaves in a removal are not taken for later fields`() throws {
-        var buffer = ByteBuffer()
-        [UInt8(1)].withUnsafeBytes { key in
-            var frame = RequestFrame(id: 1, epoch: 1, verb: .discard, key: key)
-            (frame.abandonableAt, frame.parameters.options) = (7, .creates)
-            (frame.parameters.creationExptime, frame.parameters.newUnique, frame.parameters.initial) = (-1, .max, .max)
-            frame.append(to: &buffer)
-        }
-        buffer.replaceInteger(at: RequestFrame.optionsOffset, with: UInt16(0))
-        let frame = try body(buffer.array()).withUnsafeBytes { try RequestFrame($0) }
-        #expect(frame.writer == 0 && frame.sentAt == 0 && frame.abandonedAgeMilliseconds == 0)
-    }
-
     @Test func `a key has 1 to 255 bytes, and in a flush it is nothing or a tenant`() {
         let get = RequestFrame.Verb.get.rawValue
         #expect(isRequest(requestBody(get, keyLength: 1, key: 1)))

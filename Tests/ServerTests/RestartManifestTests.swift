@@ -85,24 +85,4 @@ import Testing
         let read = try decode(buffer.array(), descriptors)
         #expect(encode(read).bytes == bytes)
     }
-
-    @Test func `the manifest of release 0.3 is read, and written again in the same layout`() throws {
-        let (recorded, descriptors) = (RecordedManifest.bytes, Array(0..<RecordedManifest.descriptorCount))
-        let read = try decode(recorded, descriptors)
-        #expect(read.descriptors.sorted() == descriptors)
-        #expect(read.sockets["tcp 127.0.0.1:11211"] != nil)
-        #expect(read.isGenerationUnused && read.routes != nil)
-        #expect(read.store?.origin.nodeGeneration.node == read.nodeGeneration.node && read.store?.layout == nil)
-        let connection = try #require(read.connections.first)
-        let kept = try ByteReader.read(connection.state) { reader throws(MalformedBytes) in
-            try KeptConnection(&reader, descriptor: connection.descriptor, itemBytesMax: 1 << 20)
-        }
-        #expect(kept.descriptor == connection.descriptor)
-
-        // The sockets come in any order, and the checksum depends on it.
-        let written = encode(read).bytes
-        let isSameAfterSockets =
-            written.dropFirst(RecordedManifest.socketsEnd) == recorded.dropFirst(RecordedManifest.socketsEnd)
-        #expect(isSameAfterSockets)
-    }
 }

@@ -24,12 +24,7 @@ import Testing
         defer { close(file) }
         lseek(file, 0, SEEK_SET)
         let header = try SavedStore.readHeader(from: file)
-        let first = FirstCheckpoint.store(
-            format: header.format,
-            shardCount: header.shardCount,
-            memoryBytes: firstMemoryBytes
-        )
-        let content = try SavedStore.Content(of: file, after: header, first: first)
+        let content = try SavedStore.Content(of: file, after: header, memoryBytes: firstMemoryBytes)
         let arena = try SharedArena(bytes: max(firstMemoryBytes, Self.store.memoryBytes))
         try content.read(into: isInPlace ? arena : nil) {}
         let checkpoint =

@@ -79,15 +79,10 @@ import Testing
         #expect(scratch.files.isEmpty)
     }
 
-    @Test func `other cluster-wide settings are refused only where the members require equal ones`() throws {
+    @Test func `other cluster-wide settings are accepted`() throws {
         let scratch = try Scratch()
-        var running = try request(scratch.settings())
-        let changed = try scratch.settings("cluster.replicas = 2")
-        _ = try Preflight.reply(to: running, changed)
-        running.requiredSettings = "replicas=1 partition=auto"
-        _ = try Preflight.reply(to: running, scratch.settings())
-        let message = refusal { _ = try Preflight.reply(to: running, changed) }
-        #expect(message.contains("to replicas=2 partition=auto; undo it, or run 'henge upgrade finalize'"))
+        let reply = try Preflight.reply(to: request(scratch.settings()), scratch.settings("cluster.replicas = 2"))
+        #expect(reply.warnings == nil)
     }
 
     @Test func `the reply names the new admin addresses`() throws {
@@ -98,10 +93,10 @@ import Testing
         #expect(scratch.files.isEmpty)
     }
 
-    @Test func `the request and the reply of release 0.3 are read`() throws {
+    @Test func `a request and a reply without their optional fields are read`() throws {
         let question = #"{"manifestVersion":1,"storeFormat":5,"shardCount":4,"sockets":[],"fixed":{"name":"n1"}}"#
         let request = try JSONDecoder().decode(Preflight.Request.self, from: Data(question.utf8))
-        #expect(request.fixed == ["name": "n1"] && request.requiredSettings == nil)
+        #expect(request.fixed == ["name": "n1"] && request.isIsolated == nil)
         let reply = try JSONDecoder().decode(Preflight.Reply.self, from: Data(#"{"keepsStore":true}"#.utf8))
         #expect(reply.keepsStore && reply.adminAddresses == nil)
     }

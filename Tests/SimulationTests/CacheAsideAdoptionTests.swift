@@ -12,9 +12,9 @@ import Testing
     private let off = CacheAsideSettings()
     private let on = CacheAsideSettings(prefixes: ["page:", "user:"])
 
-    private func world(program: ClusterVersion, seed: UInt64) -> World {
+    private func world(seed: UInt64) -> World {
         var options = WorldOptions(seed: seed)
-        (options.nodes, options.clients, options.program) = (2, 0, program)
+        (options.nodes, options.clients) = (2, 0)
         let world = World(options)
         for index in world.nodes.indices { world.start(index) }
         world.settle(within: 30_000)
@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test(.slow) func `it comes on, changes and goes off when all members agree`() throws {
-        let world = world(program: .newest, seed: 71)
+        let world = world(seed: 71)
         try reload(on, on: [0], in: world)
         world.run(milliseconds: 1000)
         #expect(isFollowed(off, in: world))
@@ -57,7 +57,7 @@ import Testing
 
     @Test(.slow) func `after a hot restart every topology has the cluster's settings, whatever the node's own`() throws
     {
-        let world = world(program: .newest, seed: 72)
+        let world = world(seed: 72)
         try reload(on, on: [0, 1], in: world)
         #expect(world.run(atMostMilliseconds: 5000) { isFollowed(on, in: world) })
         let old = try #require(world.nodes[1].process)
@@ -72,32 +72,5 @@ import Testing
         #expect(seen == [on])
         world.settle(within: 30_000)
         #expect(isFollowed(on, in: world) && world.failures == [])
-    }
-
-    @Test(.slow, arguments: [ClusterVersion.second, .third])
-    func `before finalization it waits and proposes nothing, and then it comes on by itself`(
-        version: ClusterVersion
-    ) throws {
-        let on = version == .second ? self.on : CacheAsideSettings(prefixes: ["*"], exceptions: ["session:"])
-        let world = world(program: version, seed: 73)
-        for index in world.nodes.indices {
-            world.install(.newest, on: index)
-            world.crash(index)
-            world.start(index)
-            world.settle(within: 30_000)
-        }
-        try reload(on, on: [0, 1], in: world)
-        func logIndices() -> [UInt64] { world.runningMembers.map { $0.control.snapshot(now: world.now($0)).logIndex } }
-        let applied = logIndices()
-        world.run(milliseconds: 2000)
-        #expect(isFollowed(off, in: world) && logIndices() == applied)
-        #expect(warnings(in: world).map { $0.contains("henge upgrade finalize") } == [true, true])
-        #expect(world.upgrade(.finalize, at: 0) == .accepted)
-        var wrong: Set<String> = []
-        let isOn = world.run(atMostMilliseconds: 5000) {
-            wrong.formUnion(warnings(in: world).filter { !$0.contains("henge upgrade finalize") })
-            return isFollowed(on, in: world)
-        }
-        #expect(isOn && wrong == [] && warnings(in: world) == [] && world.failures == [])
     }
 }

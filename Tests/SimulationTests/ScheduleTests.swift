@@ -67,8 +67,9 @@ import Testing
         let verbs = Set(parts.flatMap { $0.dropFirst() }.map { String($0.prefix { $0 != " " }) })
         let options = Set(parts.flatMap { $0[0].split(separator: " ") }.map { String($0.prefix { $0 != "=" }) })
         #expect(Scenario.Step.Verb.allCases.filter { !verbs.contains($0.rawValue) } == [])
-        // That option switches a rule off, so only control runs use it.
-        #expect(Schedule.Option.allCases.filter { !options.contains($0.rawValue) } == [.takesOvertaken])
+        // These options weaken the nodes, so only control runs use them.
+        let undrawn = Schedule.Option.allCases.filter { !options.contains($0.rawValue) }
+        #expect(undrawn == [.takesOvertaken, .evictsAlone, .unrepaired, .permit])
     }
 
     /// The faults of a schedule that are under way at a planned change, or begin within a second after it.
@@ -130,9 +131,8 @@ import Testing
         #expect(world.changeableSettings(of: world.nodes[0]).quarantines)
         let complete = drawn.filter { scenario in
             let size = scenario.steps.reduce(scenario.nodes) { if case .addNode = $1 { $0 + 1 } else { $0 } }
-            // Quarantine, relays and failover reads need three nodes, a replica and cluster version 4.
-            return size >= 3 && scenario.replicas > 0
-                && scenario.program >= .fourth && !scenario.takesOvertakenWrites
+            // Quarantine, relays and failover reads need three nodes and a replica.
+            return size >= 3 && scenario.replicas > 0 && !scenario.takesOvertakenWrites
         }
         #expect(2 * complete.count > drawn.count)
     }

@@ -234,19 +234,19 @@ import Testing
     }
 
     @Test(arguments: [ClusterVersion.fourth, .fifth])
-    func `a slice that the other branch has written does not resume`(version: ClusterVersion) throws {
+    func `a slice that the other branch has written does not resume, except in a log of version 4`(
+        version: ClusterVersion
+    ) throws {
         var course = course()
         let settings = ClusterSettings(replicas: 2, partitionCode: 2, fenceDelayMilliseconds: 600)
         course.apply(.configure(ClusterProfile(version: version, id: 9, settings: settings)))
         course.apply(.drop(nodeGeneration(2)), by: nodeGeneration(1), 0..<2)
         course.apply(.drop(nodeGeneration(3)), by: nodeGeneration(1), 0..<2)
         course.apply(.end(nodeGeneration(1), isOver: true, reassignments: []))
-        let entries = course.table.entries(forReturnOf: nodeGeneration(2), emptied: [0..<1], lost: [])
-        #expect(entries.count == (version == .fifth ? 1 : 2))
-        for entry in entries { course.apply(entry) }
+        course.apply(.comeBack(nodeGeneration(2), emptied: [0..<1], lost: []))
         course.apply(.resume(nodeGeneration(1, 2), after: 1))
         let resumed = try #require(course.table.slot(of: nodeGeneration(1, 2)))
-        #expect((0..<2).map { course.table[$0].inSync.contains(resumed) } == [false, true])
+        #expect((0..<2).map { course.table[$0].inSync.contains(resumed) } == [version == .fourth, true])
     }
 
     @Test func `a replica that has joined the other branch first has reported its slices itself`() {

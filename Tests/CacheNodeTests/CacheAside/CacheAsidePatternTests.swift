@@ -9,7 +9,7 @@ private let (get, delete, end) = ("get u:1\r\n", "delete u:1\r\n", "END\r\n")
 
 private func makeRig(_ route: CacheAsideRoute, holdOff: UInt64 = 0, isRestarted: Bool = false) -> CacheAsideRig {
     let settings = CacheAsideSettings(prefixes: ["u:", "v:"], holdOffMilliseconds: holdOff, exceptions: ["u:lock"])
-    return CacheAsideRig(route, settings, isRestarted: isRestarted, version: .fourth)
+    return CacheAsideRig(route, settings, isRestarted: isRestarted)
 }
 
 @Suite struct HoldOffTests {

@@ -6,13 +6,9 @@ import Testing
 @Suite struct CacheAsideSessionTests {
     private let session = ":1:django.contrib.sessions.cachek3j2"
 
-    private func rig(
-        _ route: CacheAsideRoute,
-        _ prefixes: [String],
-        at version: ClusterVersion = .fifth
-    ) -> CacheAsideRig {
+    private func rig(_ route: CacheAsideRoute, _ prefixes: [String]) -> CacheAsideRig {
         let settings = CacheAsideSettings(prefixes: prefixes)
-        let rig = CacheAsideRig(route, settings, version: version)
+        let rig = CacheAsideRig(route, settings)
         rig.node.adopt(settings, sessions: .standard)
         if route == .gateway { rig.front.adopt(settings, sessions: .standard) }
         return rig
@@ -36,11 +32,7 @@ import Testing
         #expect(isCovered(":1:product:7", rig(route, ["*"])))
     }
 
-    @Test func `before cluster version 5 sessions are keys like any other`() {
-        #expect(isCovered(session, rig(.primary, ["*"], at: .fourth)))
-    }
-
-    @Test func `a primary stores a session that an older gateway takes for a refill`() {
+    @Test func `a primary stores a session that a gateway with other settings takes for a refill`() {
         let rig = rig(.gateway, ["*"])
         rig.front.adopt(CacheAsideSettings(prefixes: ["*"]))
         #expect(!isCovered(session, rig))
@@ -48,7 +40,7 @@ import Testing
 
     @Test func `a miss or a write marks the exceptions that it matches`() {
         let settings = CacheAsideSettings(prefixes: ["*"], exceptions: ["a:", "a:b:", "lock:", "unused:"])
-        let rig = CacheAsideRig(.primary, settings, version: .fifth)
+        let rig = CacheAsideRig(.primary, settings)
         #expect(rig.node.shards.matchedExceptions() == [])
         rig.ask(rig.client(), "get a:b:1\r\n")
         rig.set(rig.client(), "1", key: "lock:import", verb: "add")

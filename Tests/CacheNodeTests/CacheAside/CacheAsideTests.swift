@@ -22,19 +22,18 @@ final class CacheAsideRig {
         _ settings: CacheAsideSettings = CacheAsideSettings(prefixes: ["u:"]),
         missesMax: Int = 4096,
         isRestarted: Bool = false,
-        hasRoutes: Bool = true,
-        version: ClusterVersion = .third
+        hasRoutes: Bool = true
     ) {
         let start = isRestarted ? Instant(nanoseconds: 1 << 40) : nil
         misses = OpenMisses(countMax: missesMax, mayHaveLostMissesAt: start, locks: nil)
-        node = TestWorker(clusterVersion: version, openMisses: route == .primary ? misses : nil)
+        node = TestWorker(openMisses: route == .primary ? misses : nil)
         node.adopt(settings)
         guard route == .gateway else {
             front = node
             return
         }
         let others = Dictionary(uniqueKeysWithValues: (0..<Slice.count).map { ($0, hasRoutes ? PeerNumber(2) : .none) })
-        front = TestWorker(others: others, hasStore: false, clusterVersion: version, openMisses: misses)
+        front = TestWorker(others: others, hasStore: false, openMisses: misses)
         if hasRoutes { front.adopt(settings) }
         front.connect(2)
     }
@@ -136,16 +135,15 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
-    func `other keys are as before, and so are all before cluster version 3`(route: CacheAsideRoute) {
-        for (rig, key) in [(CacheAsideRig(route), "s:1"), (CacheAsideRig(route, version: .second), "u:1")] {
-            let client = rig.client()
-            #expect(rig.ask(client, "get \(key)\r\n") == end)
-            #expect(rig.ask(rig.client(), "get \(key)\r\n") == end)
-            rig.ask(client, "delete \(key)\r\n")
-            rig.set(client, "old", key: key)
-            #expect(rig.value(key) == "old")
-            #expect(rig.misses.statistics(now: rig.front.now.instant).count == 0)
-        }
+    func `other keys are as before`(route: CacheAsideRoute) {
+        let (rig, key) = (CacheAsideRig(route), "s:1")
+        let client = rig.client()
+        #expect(rig.ask(client, "get \(key)\r\n") == end)
+        #expect(rig.ask(rig.client(), "get \(key)\r\n") == end)
+        rig.ask(client, "delete \(key)\r\n")
+        rig.set(client, "old", key: key)
+        #expect(rig.value(key) == "old")
+        #expect(rig.misses.statistics(now: rig.front.now.instant).count == 0)
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
@@ -408,7 +406,7 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         rig.ask(reader, "get views/b\r\ndelete views/b\r\n")
         rig.set(reader, "old", key: "views/b")
         #expect(rig.value("views/b") == nil)
-        let own = CacheAsideRig(route, CacheAsideSettings(prefixes: ["*"], noWaitPrefixes: ["u:"]), version: .fifth)
+        let own = CacheAsideRig(route, CacheAsideSettings(prefixes: ["*"], noWaitPrefixes: ["u:"]))
         #expect(waits("views/a", own) && !waits("u:1", own))
     }
 

@@ -18,7 +18,7 @@ private func run(_ steps: String, on rig: CacheAsideRig, key: String = "u:1") ->
 }
 
 private func makeRig(_ route: CacheAsideRoute, _ settings: CacheAsideSettings) -> CacheAsideRig {
-    CacheAsideRig(route, settings, version: .fourth)
+    CacheAsideRig(route, settings)
 }
 
 extension CacheAsideRig {

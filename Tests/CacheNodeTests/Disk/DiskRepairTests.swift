@@ -13,7 +13,6 @@ import Testing
     /// All nodes have the key on disk, and then some lose its record.
     private func losing(at losers: [Int], of count: Int = 2) throws -> TestCluster {
         let cluster = TestCluster(count, hasDisks: true)
-        for index in 0..<count { cluster.change(index) { shard, _ in shard.adopt(.newest) } }
         cluster.want(Array(0..<count))
         cluster.start(Array(0..<count))
         try cluster.run()

@@ -12,7 +12,7 @@ import Testing
 
     /// The replica has missed three sets and a delete, and is offered the slice. All items are on disk.
     private func returning(byInventory: Bool) throws -> TestCluster {
-        var configuration = ReplicationConfiguration()
+        var configuration = ReplicationConfiguration.primaryReads
         if byInventory { (configuration.changedKeysMax, configuration.inventoryMax) = (2, 5) }
         let cluster = try TestCluster.pulling(configuration, hasDisks: true)
         try cluster.fillAndFence()
@@ -88,8 +88,10 @@ import Testing
     }
 
     /// Both nodes have the first key, on disk.
-    private func inSync(version: ClusterVersion = .newest) throws -> TestCluster {
-        let cluster = try TestCluster.pulling(hasDisks: true, version: version)
+    private func inSync(rules: ReplicationRules = .all) throws -> TestCluster {
+        var configuration = ReplicationConfiguration()
+        configuration.rules = rules
+        let cluster = try TestCluster.pulling(configuration, hasDisks: true)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
         for index in 0..<2 {
@@ -112,8 +114,8 @@ import Testing
     }
 
     @Test(arguments: [0, 1])
-    func `at version 3 a primary's unreadable item leaves both nodes, and a replica's returns`(node: Int) throws {
-        let cluster = try inSync(version: .third)
+    func `without repairs a primary's unreadable item leaves both nodes, and a replica's returns`(node: Int) throws {
+        let cluster = try inSync(rules: .without(\.repairsLostItems))
         #expect(cluster.withRecord(0, keys[0]) { cluster.request(0, .get, keys[0]) } == .done(.hit, Array("a".utf8)))
         let item = try #require(cluster.look(node) { $0.diskItem(hash: KeyHash.hash(keys[0]), now: cluster.now) })
         cluster.change(node) { shard, _ in shard.discard(unreadable: item, now: cluster.now) }

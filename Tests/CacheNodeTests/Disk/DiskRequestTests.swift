@@ -14,10 +14,10 @@ import Testing
         let primary: TestWorker
         let client: TestClient
 
-        init(isForwarded: Bool = false, version: ClusterVersion = .third) {
-            primary = TestWorker(clusterVersion: version, disk: disk)
+        init(isForwarded: Bool = false) {
+            primary = TestWorker(disk: disk)
             let slice = Slice.index(of: KeyHash.hash(Array("a".utf8)))
-            let front = isForwarded ? TestWorker(others: [slice: PeerNumber(2)], clusterVersion: version) : primary
+            let front = isForwarded ? TestWorker(others: [slice: PeerNumber(2)]) : primary
             if isForwarded { front.connect(2) }
             client = TestClient(front)
             #expect(TestClient(primary).ask("ms a 2 F5 T100 E77\r\n10\r\n") == "HD\r\n")
@@ -153,20 +153,6 @@ import Testing
         if catchesUp { rig.disk.writeAll(now: rig.primary.now) }
         for _ in 0..<(catchesUp ? 10 : 60) { rig.primary.pass(10) }
         #expect(rig.client.take() == "STORED\r\n")
-    }
-
-    @Test func `nothing is demoted before cluster version 3`() {
-        let rig = Rig(version: .second)
-        func demoteAll() {
-            rig.primary.pass(10)
-            rig.primary.shards.withEach { $0.store.demoteItems(olderThan: 1, now: rig.primary.now) }
-        }
-        demoteAll()
-        #expect(!rig.primary.isOnDisk("a") && rig.client.ask("mg a v\r\n") == "VA 2\r\n10\r\n")
-        #expect(rig.disk.log.statistics(now: rig.primary.now.instant).state == .waiting)
-        rig.primary.shards.withEach { $0.adopt(.third) }
-        demoteAll()
-        #expect(rig.primary.isOnDisk("a"))
     }
 
     @Test(arguments: [false, true])

@@ -20,7 +20,7 @@ import Testing
         init(_ change: (inout DataPlaneConfiguration) -> Void = { _ in }) {
             var configuration = DataPlaneConfiguration()
             change(&configuration)
-            worker = TestWorker(configuration: configuration, clusterVersion: .third, disk: TestDisk())
+            worker = TestWorker(configuration: configuration, disk: TestDisk())
             (reader, other) = (TestClient(worker), TestClient(worker))
             #expect(other.ask("set a 0 0 3\r\nold\r\nset b 0 0 3\r\ntwo\r\n") == "STORED\r\nSTORED\r\n")
             worker.demote(["a"])

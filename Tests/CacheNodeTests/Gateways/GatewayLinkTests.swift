@@ -7,7 +7,7 @@ import Testing
 
 /// The operations that a node permits a gateway.
 @Suite final class GatewayLinkTests {
-    private let node = TestWorker(clusterVersion: .second)
+    private let node = TestWorker()
     private var feed = TopologyFeed()
 
     private func link(tenants: String = "shop", rights: String = "read,write,flush,list") throws -> GatewayLink {

@@ -34,14 +34,9 @@ import Testing
         return node.turn.sends.map(\.target)
     }
 
-    @Test(arguments: [(ClusterVersion.fifth, 1, true), (.fifth, 2, false), (.fourth, 1, false)])
-    func `the replica responds if the gateway names it and the cluster version allows it`(
-        version: ClusterVersion,
-        named: Int,
-        isReplica: Bool
-    ) throws {
+    @Test(arguments: [(1, true), (2, false)])
+    func `the replica responds if the gateway names it`(named: Int, isReplica: Bool) throws {
         let cluster = TestCluster(3)
-        for index in 0..<3 { cluster.change(index) { shard, _ in shard.adopt(version) } }
         cluster.start([0, 1])
         try cluster.run()
         Keys.all[0].withUnsafeBytes { key in

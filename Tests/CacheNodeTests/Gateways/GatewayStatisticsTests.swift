@@ -7,7 +7,7 @@ import Testing
 /// What nodes and gateways count and log about each other.
 @Suite struct GatewayStatisticsTests {
     @Test func `a request counts once, and a repeated or redirected one not at all`() throws {
-        let (node, storeless) = (TestWorker(clusterVersion: .second), TestWorker(hasStore: false))
+        let (node, storeless) = (TestWorker(), TestWorker(hasStore: false))
         func send(_ verb: RequestFrame.Verb, age: UInt32 = 0, to node: TestWorker) throws {
             var buffer = ByteBuffer()
             Array("k".utf8).withUnsafeBytes { key in

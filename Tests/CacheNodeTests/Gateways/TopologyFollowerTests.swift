@@ -10,7 +10,6 @@ import Testing
     private var feed = TopologyFeed()
     private var follower: TopologyFollower
     private var isReachable = true
-    private var supported = ClusterVersion.newest
     private var updates: [TopologyUpdate] = []
 
     init() {
@@ -44,7 +43,7 @@ import Testing
                 case .connect: follower.disconnected(now: now, effects: &effects)
                 case .disconnect: feed.end(1)
                 case .send(let request):
-                    feed.serve(request, link: 1, supported: supported, node.plane.topology, &node.turn)
+                    feed.serve(request, link: 1, node.plane.topology, &node.turn)
                 default: break
                 }
             }
@@ -64,7 +63,7 @@ import Testing
         #expect([primary(of: 6), primary(of: 7)] == ["n1", "n3"])
     }
 
-    private func publish(_ settings: CacheAsideSettings, at version: ClusterVersion) throws {
+    private func publish(_ settings: CacheAsideSettings) throws {
         let old = node.plane.topology
         let new = Topology(
             version: old.version + 1,
@@ -75,22 +74,10 @@ import Testing
             epochs: old.epochs,
             ownerCount: old.ownerCount,
             desired: old.desired,
-            clusterVersion: version,
             cacheAside: settings
         )
         node.plane.adopt(new, &node.turn)
         try run(milliseconds: 60)
-    }
-
-    @Test(arguments: [ClusterVersion.third, .fourth])
-    func `a gateway gets only the settings that its release can read`(version: ClusterVersion) throws {
-        supported = version
-        try run(milliseconds: 20)
-        let settings = CacheAsideSettings(prefixes: ["page:"], holdOffMilliseconds: 2000, observed: ["*"])
-        try publish(settings, at: .fourth)
-        #expect(
-            follower.topology.cacheAside == (version == .fourth ? settings : CacheAsideSettings(prefixes: ["page:"]))
-        )
     }
 
     @Test func `the gateway follows the cache-aside settings, although no slice changes`() throws {
@@ -99,7 +86,7 @@ import Testing
         for settings in changes + [
             CacheAsideSettings(prefixes: ["*"], waitMilliseconds: 0, windowMilliseconds: 600_000)
         ] {
-            try publish(settings, at: .third)
+            try publish(settings)
             #expect(follower.topology.cacheAside == settings && updates.last?.routes == [])
         }
         try run(milliseconds: 340)

@@ -18,7 +18,7 @@ import Testing
         _ numbers: [UInt32],
         own: UInt32 = 1,
         more: [Topology.Peer] = [],
-        version: ClusterVersion = .first
+        version: ClusterVersion = .oldest
     ) -> Topology {
         Topology(
             version: 1,
@@ -91,7 +91,7 @@ import Testing
         var old = hello(2)
         old.versions = 18...18
         var rules = calling([2, 3])
-        #expect(rules.reached(20, own: hello(1)).versions == 17...19)
+        #expect(rules.reached(20, own: hello(1)).versions == 18...19)
         _ = rules.reached(30, own: hello(1))
         #expect(rules.greeted(20, by: old) != nil)
         #expect(rules.greeted(30, by: hello(3)) != nil)
@@ -329,7 +329,7 @@ extension LinkRulesTests {
         let old = side(2).own
         _ = new.call(as: 7)
         var expected = new.own
-        expected.versions = 17...19
+        expected.versions = 18...19
         #expect(new.take(old, as: 8) == expected)
         new.hear(old, on: 7)
         #expect(new.way == 7 && new.rules.link(from: new.other, caller: 3) == 8)

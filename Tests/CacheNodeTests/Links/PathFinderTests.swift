@@ -11,7 +11,7 @@ import Testing
         var probeCount = 0
         private var open: [(probe: PathProbe, until: Instant)] = []
 
-        init(members: UInt32 = 4, version: ClusterVersion = .fourth) {
+        init(members: UInt32 = 4) {
             let peers = (1...members).map { number in
                 Topology.Peer(
                     number: PeerNumber(number),
@@ -29,8 +29,7 @@ import Testing
                     primaries: [],
                     epochs: [],
                     ownerCount: 1,
-                    desired: [],
-                    clusterVersion: version
+                    desired: []
                 )
             )
         }
@@ -111,10 +110,9 @@ import Testing
         #expect(bench.relay == nil)
     }
 
-    @Test func `nothing is probed in a pair or before cluster version 4`() {
-        for var bench in [Bench(members: 2), Bench(version: .third)] {
-            bench.run(2000, working: [3, 4])
-            #expect(bench.probeCount == 0)
-        }
+    @Test func `nothing is probed in a pair`() {
+        var bench = Bench(members: 2)
+        bench.run(2000, working: [3, 4])
+        #expect(bench.probeCount == 0)
     }
 }

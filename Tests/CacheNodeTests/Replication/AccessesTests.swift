@@ -40,13 +40,11 @@ import Testing
         try cluster.settle([0, 1])
         #expect(cluster.isInSync(1))
         #expect(cluster.look(0) { $0.store.recordsAccesses })
-        #expect(cluster.look(1) { !$0.store.recordsAccesses }, "a copy answers no reads")
         cluster.request(0, .set, keys[1], "b")
         cluster.request(0, .get, keys[1])
         #expect(cluster.look(0) { $0.store.recordedAccessCount } == 1)
-        // The only replica is gone, so no node is left to send hints to.
-        cluster.setPeer(cluster.nodes[0], cluster.nodes[1], isReachable: false)
-        cluster.change(0) { $0.interrupt(cluster.nodes[1].number, &$1) }
+        // The ring wants no replica any more, so no node is left to send hints to.
+        try cluster.settle([0])
         #expect(cluster.look(0) { !$0.store.recordsAccesses && $0.store.recordedAccessCount == 0 })
     }
 
@@ -153,7 +151,7 @@ import Testing
     }
 
     @Test func `a hint for a slice that this node does not replicate from its sender is ignored`() throws {
-        let cluster = try TestCluster.inSync(3)
+        let cluster = try TestCluster.inSync(3, configuration: .primaryReads)
         cluster.request(0, .set, keys[0], "a")
         try cluster.run()
         func hear(_ index: Int, from sender: Int) throws {
@@ -180,7 +178,10 @@ import Testing
     }
 
     @Test func `a resyncing replica hears of reads before it is in sync`() throws {
-        let cluster = TestCluster(2)
+        var configuration = ReplicationConfiguration()
+        // The hints that follow a resync would count the read too.
+        configuration.rules = .without(\.repeatsAccessHints)
+        let cluster = TestCluster(2, configuration: configuration)
         cluster.start([0])
         cluster.request(0, .set, keys[0], "a")
         cluster.offer([0, 1])
@@ -259,7 +260,10 @@ private struct ReadStream {
 
     /// The first node is the primary of the slices, the second is an in-sync replica of each.
     func cluster(memoryBytes: Int) throws -> TestCluster {
-        let cluster = TestCluster(2, memoryBytes: memoryBytes)
+        var configuration = ReplicationConfiguration()
+        // Reports of evictions would keep the nodes' items equal even without hints.
+        configuration.rules = .without(\.sharesEvictions)
+        let cluster = TestCluster(2, configuration: configuration, memoryBytes: memoryBytes)
         cluster.start([0, 1], slices)
         try cluster.run()
         for slice in slices { try #require(cluster.look(0) { $0.replicas(of: slice) }?.count == 1, "slice \(slice)") }

@@ -92,6 +92,7 @@ import Testing
         var resynced: [TestCluster.Message] = []
         while resynced.isEmpty {
             for message in cluster.take(to: 2) { try cluster.deliver(message) }
+            cluster.pull(2)
             let words = cluster.take(to: 0)
             if words.contains(where: { $0.kind == .acknowledgement }) {
                 resynced = words

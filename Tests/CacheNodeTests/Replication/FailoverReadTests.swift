@@ -20,7 +20,6 @@ import Testing
         var configuration = ReplicationConfiguration()
         configuration.rules = rules
         let cluster = TestCluster(count, configuration: configuration, hasDisks: hasDisks)
-        for node in 0..<count { cluster.change(node) { shard, _ in shard.adopt(hasDisks ? .third : .second) } }
         cluster.start(Array(0..<inSync))
         try cluster.settle(Array(0..<inSync))
         cluster.request(0, .set, key, "a")

@@ -154,9 +154,4 @@ import Testing
             #expect(Set(cluster.content(index).keys) == Set(keys.prefix(2).map { String(decoding: $0, as: UTF8.self) }))
         }
     }
-
-    @Test func `no slice takes a rule below cluster version 5`() throws {
-        let cluster = try TestCluster.pulling(version: .fourth)
-        #expect(flush(cluster, filter(0)) == .elsewhere)
-    }
 }

@@ -139,7 +139,7 @@ import Testing
     }
 
     @Test func `writes that nobody was told of make a replica another than all`() throws {
-        let cluster = try TestCluster.inSync(2)
+        let cluster = try TestCluster.inSync(2, configuration: .primaryReads)
         cluster.record(.end(cluster.nodes[1].nodeGeneration, isOver: true, reassignments: []))
         #expect(cluster.request(0, .set, keys[0], "alone") == .done(.stored, []))
         cluster.begin(1, generation: 2)
@@ -189,6 +189,7 @@ import Testing
             let newest = cluster.take(to: 1)
             for message in underWay { try cluster.deliver(message) }
             underWay = newest
+            cluster.pull(1)
             for message in cluster.take(to: 0) { try cluster.deliver(message) }
             cluster.advance(0)
             cluster.recordProposals()

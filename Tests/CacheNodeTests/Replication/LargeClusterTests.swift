@@ -33,7 +33,6 @@ import Testing
             changedSlices: moved,
             ownerCount: 1,
             desired: desired,
-            clusterVersion: .third,
             lacksQuorum: lacksQuorum
         )
     }
@@ -103,7 +102,6 @@ import Testing
         for theirs in [topology(1, [1, 2, 3]), topology(2, [1, 102, 3]), topology(3, [1, 102, 3], moved: [4])] {
             history.follow(theirs)
             var (update, buffer) = (TopologyUpdate(), [UInt8]())
-            update.clusterVersion = .third
             history.addChanges(since: theirs.version - 1, to: &update)
             sizes.append([update.routes.count, update.owners.count])
             var bytes = ByteBuffer()

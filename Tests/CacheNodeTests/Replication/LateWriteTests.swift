@@ -17,7 +17,7 @@ import Testing
         let coordinator: TestWorker
         private let probe = Probe()
 
-        init(isForwarded: Bool, version: ClusterVersion = .third, _ configuration: DataPlaneConfiguration = .init()) {
+        init(isForwarded: Bool, version: ClusterVersion = .newest, _ configuration: DataPlaneConfiguration = .init()) {
             primary = TestWorker(configuration: configuration, clusterVersion: version)
             let others = Dictionary(uniqueKeysWithValues: (0..<Slice.count).map { ($0, PeerNumber(2)) })
             coordinator =
@@ -148,13 +148,9 @@ import Testing
         #expect(rig.value == "1")
     }
 
-    @Test(arguments: [(ClusterVersion.second, false), (.third, true)])
-    func `they are stopped before cluster version 3, and if the clock paused`(
-        version: ClusterVersion,
-        wasFrozen: Bool
-    ) throws {
-        let rig = Rig(isForwarded: true, version: version)
-        #expect(try rig.resume(rig.connect(), Self.set, wasFrozen: wasFrozen) == Self.error)
+    @Test func `they are stopped if the clock paused`() throws {
+        let rig = Rig(isForwarded: true)
+        #expect(try rig.resume(rig.connect(), Self.set, wasFrozen: true) == Self.error)
     }
 
     @Test func `a write that is delayed on its way is judged by the time of its arrival`() throws {
@@ -188,12 +184,9 @@ import Testing
         #expect(try rig.resume(kept, Self.set) == "STORED\r\n")
     }
 
-    @Test(arguments: [false, true], [ClusterVersion.second, .third])
-    func `an increment without a reply counts whatever has changed, and creates nothing`(
-        isForwarded: Bool,
-        version: ClusterVersion
-    ) throws {
-        let rig = Rig(isForwarded: isForwarded, version: version)
+    @Test(arguments: [false, true])
+    func `an increment without a reply counts whatever has changed, and creates nothing`(isForwarded: Bool) throws {
+        let rig = Rig(isForwarded: isForwarded)
         let client = rig.connect()
         #expect(rig.ask("set k 0 0 1\r\n5\r\n") == "STORED\r\n")
         _ = try rig.resume(client, "incr k 3 noreply\r\ndecr k 1 noreply\r\nma k q N0\r\nma missing q N0\r\n")

@@ -33,11 +33,9 @@ import Testing
         #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 10)) == 0)
     }
 
-    @Test func `a resync has one batch in flight, and ends when the replica reports a position`() {
+    @Test func `a resync ends when all parts are sent and the replica reports a position`() {
         var streams = offered()
-        var resync = ResyncSender(inventory: [])
-        resync.noteSent(sequence: 5)
-        streams.beginResync(resync, at: 0)
+        let isAccepted = streams.acceptPull(at: 0)
         func acknowledge(_ sequence: UInt64, position: UInt64? = nil) -> OutStreams.Progress {
             streams.progress(
                 of: acknowledgement(sequence: sequence, position: position),
@@ -45,7 +43,7 @@ import Testing
                 watermark: StreamWatermark()
             )
         }
-        #expect([acknowledge(4), acknowledge(5)] == [.acknowledged, .needsBatch])
+        #expect(isAccepted && acknowledge(5, position: 0) == .acknowledged)
         streams.finishResync(at: 0)
         #expect([acknowledge(6), acknowledge(7, position: 0)] == [.acknowledged, .completes])
         #expect(streams.resyncCount == 2)

@@ -9,13 +9,14 @@ import Testing
 /// Reads that a replica serves in place of the primary.
 @Suite struct ReplicaReadTests {
     private let keys = Keys.all
+    /// How long a primary counts a permit of 100 ms.
+    private static let countedMilliseconds: UInt64 = 137
     private let primary = Result.elsewhere(PeerNumber(1))
 
     /// The first node serves the slice and has written `a` a second ago; the others have replicas.
     private func cluster(_ count: Int = 2, rules: ReplicationRules = .all, hasDisks: Bool = false) throws -> TestCluster
     {
         var configuration = ReplicationConfiguration()
-        configuration.reads = .nearest
         configuration.rules = rules
         let cluster = try TestCluster.inSync(count, configuration: configuration, hasDisks: hasDisks)
         cluster.request(0, .set, keys[0], "a")
@@ -31,15 +32,13 @@ import Testing
     private func permit(
         _ cluster: TestCluster,
         to replica: Int = 1,
-        appliedIndex: UInt64? = nil,
-        milliseconds: UInt16? = 100
+        appliedIndex: UInt64? = nil
     ) -> Bool {
         let now = cluster.now
         cluster.change(replica) { shard, _ in _ = shard.beginReadRequest(now: now.instant) }
         let known = appliedIndex ?? cluster.table.appliedIndex
         let slots = [0, replica].map { cluster.table.slot(of: cluster.nodes[$0].nodeGeneration) ?? 99 }
-        var request = ReadRequest(askedAt: now.instant, appliedIndex: known, branch: 0)
-        request.milliseconds = milliseconds
+        let request = ReadRequest(askedAt: now.instant, appliedIndex: known, branch: 0, milliseconds: 100)
         let settled = cluster.change(0) { shard, turn in
             shard.noteReader(slots[1], request, &turn)
             return shard.permitReads(at: slots[1], request, now)
@@ -223,7 +222,7 @@ import Testing
         let slots = cluster.nodes.map { cluster.table.slot(of: $0.nodeGeneration) }
         let next = cluster.table.view(of: cluster.slice, as: cluster.nodes[1].nodeGeneration).isPrimary ? 1 : 2
         let other = try #require(slots[3 - next])
-        let request = ReadRequest(askedAt: now.instant, appliedIndex: .max, branch: 0)
+        let request = ReadRequest(askedAt: now.instant, appliedIndex: .max, branch: 0, milliseconds: 100)
         func isGiven() -> Bool {
             cluster.change(next) { shard, _ in shard.permitReads(at: other, request, now) != nil }
         }
@@ -233,14 +232,10 @@ import Testing
     }
 
     /// Otherwise the replica could return the older value after a client has seen the newer one.
-    /// A node of release 0.5 does not say how long it uses its permit.
-    @Test(arguments: [false, true], [(100, 137), (nil, 300)] as [(UInt16?, UInt64)])
-    func `nothing is answered without a replica that may still answer`(
-        isOff: Bool,
-        length: (asked: UInt16?, counted: UInt64)
-    ) throws {
+    @Test(arguments: [false, true])
+    func `nothing is answered without a replica that may still answer`(isOff: Bool) throws {
         let cluster = try cluster(rules: isOff ? .without(\.awaitsReadPermits) : .all)
-        permit(cluster, milliseconds: length.asked)
+        permit(cluster)
         cluster.deaf = 1
         cluster.pass(20)
         cluster.request(0, .set, keys[0], "b")
@@ -258,7 +253,7 @@ import Testing
         #expect(cluster.answers(0) == (isOff ? [.stored] : []))
         #expect(read(cluster) == hit("a"))
         #expect(read(cluster, 0) == (isOff ? hit("b") : .pending))
-        cluster.pass(length.counted - 21)
+        cluster.pass(Self.countedMilliseconds - 21)
         cluster.advance(0)
         #expect(cluster.answers(0).isEmpty != isOff)
         #expect(read(cluster) == primary)
@@ -320,17 +315,15 @@ import Testing
     }
 
     /// The previous primary may have granted read permits, which outlast it.
-    @Test(arguments: [(ClusterVersion.fourth, 300), (.fifth, 137)] as [(ClusterVersion, UInt64)])
-    func `who begins without a replica waits for its permits`(version: ClusterVersion, milliseconds: UInt64) throws {
+    @Test func `a primary that begins without a replica waits for its permits`() throws {
         let cluster = try cluster(3)
-        for index in 0..<3 { cluster.change(index) { shard, _ in shard.adopt(version) } }
         cluster.deaf = 2
         cluster.record(.end(cluster.nodes[2].nodeGeneration, isOver: true, reassignments: []))
         cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         try cluster.run()
         #expect(cluster.look(1) { $0.serves(cluster.slice) })
         #expect(cluster.request(1, .set, keys[0], "b") == .pending)
-        cluster.pass(milliseconds - 1)
+        cluster.pass(Self.countedMilliseconds - 1)
         cluster.advance(1)
         #expect(cluster.answers(1).isEmpty)
         cluster.pass(1)
@@ -339,7 +332,7 @@ import Testing
     }
 
     @Test func `nobody waits where replicas answer no reads`() throws {
-        let cluster = try TestCluster.inSync(3)
+        let cluster = try TestCluster.inSync(3, configuration: .primaryReads)
         cluster.record(.end(cluster.nodes[2].nodeGeneration, isOver: true, reassignments: []))
         cluster.record(.end(cluster.nodes[0].nodeGeneration, isOver: true, reassignments: []))
         try cluster.run()

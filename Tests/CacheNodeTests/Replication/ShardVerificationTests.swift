@@ -12,13 +12,8 @@ import Testing
     private let replica = 1
 
     init() throws {
-        var configuration = ReplicationConfiguration()
-        configuration.reads = .nearest
-        cluster = try TestCluster.inSync(2, configuration: configuration)
-        for index in 0..<2 {
-            cluster.change(index) { shard, _ in shard.adopt(.newest) }
-            cluster.advance(index)
-        }
+        cluster = try TestCluster.inSync(2)
+        for index in 0..<2 { cluster.advance(index) }
     }
 
     /// What a node's shard breaks after an edit of its slice that refreshes nothing.
@@ -103,7 +98,13 @@ import Testing
     }
 
     @Test func `an offer that waits for an epoch which has come is noticed`() {
-        let offer = StreamOffer(peer: PeerNumber(1), epoch: 1, stream: 9, watermark: StreamWatermark(), size: nil)
+        let offer = StreamOffer(
+            peer: PeerNumber(1),
+            epoch: 1,
+            stream: 9,
+            watermark: StreamWatermark(),
+            size: SliceSize(items: 0, bytes: 0)
+        )
         #expect(broken(at: replica) { $0.earlyOffer = offer } == [.earlyOfferAwaitsLog])
     }
 }

@@ -87,10 +87,4 @@ import Testing
         #expect(cluster.content(1).isEmpty)
         #expect(cluster.request(0, verb, key, "1") != .pending, "the tombstone shows that the replica has no item")
     }
-
-    @Test func `nothing is reported at cluster version 1`() {
-        cluster.change(0) { shard, _ in shard.adopt(.first) }
-        evict(at: 0)
-        #expect(cluster.network.isEmpty)
-    }
 }

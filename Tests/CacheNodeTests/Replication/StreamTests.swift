@@ -380,7 +380,8 @@ import Testing
             slice: slice,
             epoch: cluster.table[slice].epoch,
             stream: 1,
-            watermark: StreamWatermark(position: 7, sum: 7)
+            watermark: StreamWatermark(position: 7, sum: 7),
+            size: SliceSize(items: 0, bytes: 0)
         )
         cluster.change(1) { shard, turn in
             let third = PeerNumber(3)
@@ -395,7 +396,7 @@ import Testing
     // MARK: - Dropping replicas
 
     @Test func `a replica that is late is dropped by the log, and only then writes go on without it`() throws {
-        let cluster = try TestCluster.inSync(3)
+        let cluster = try TestCluster.inSync(3, configuration: .primaryReads)
         cluster.want([0, 1, 2])
         cluster.request(0, .set, keys[0], "a")
         let lost = cluster.take(to: 2)
@@ -419,7 +420,7 @@ import Testing
     }
 
     @Test func `who was late is waited for a moment only, and stays a replica of what nobody writes`() throws {
-        let cluster = try TestCluster.inSync(3)
+        let cluster = try TestCluster.inSync(3, configuration: .primaryReads)
         cluster.want([0, 1, 2])
         cluster.change(0) { shard, _ in shard.noteLate(PeerNumber(3), now: cluster.now.instant) }
         cluster.advance(0)

@@ -11,12 +11,11 @@ import Testing
     private func returned(
         lost: [[Int]] = [[7], [9, 2]],
         inventoryMax: Int = 4096,
-        rules: ReplicationRules = .all,
-        version: ClusterVersion = .newest
+        rules: ReplicationRules = .all
     ) throws -> TestCluster {
         var configuration = ReplicationConfiguration()
         (configuration.rules, configuration.inventoryMax) = (rules, inventoryMax)
-        let cluster = try TestCluster.pulling(configuration, version: version)
+        let cluster = try TestCluster.pulling(configuration)
         try cluster.fillAndFence()
         for (index, keys) in lost.enumerated() {
             cluster.change(index) { shard, _ in
@@ -51,9 +50,8 @@ import Testing
         #expect(cluster.look(1) { $0.counters.comparedEqual } == 1)
     }
 
-    @Test(arguments: [false, true])
-    func `nothing is compared without the rule, or before cluster version 4`(isOld: Bool) throws {
-        let cluster = try isOld ? returned(version: .third) : returned(rules: .without(\.comparesDigests))
+    @Test func `nothing is compared without the rule`() throws {
+        let cluster = try returned(rules: .without(\.comparesDigests))
         #expect(try compare(cluster) == 0)
         #expect(cluster.content(1) != cluster.content(0))
     }

@@ -7,14 +7,12 @@ import Testing
 @testable import CacheNode
 
 extension TestCluster {
-    /// Two nodes that pull resyncs; the first serves the slice, and the second is its replica.
+    /// Two nodes; the first serves the slice, and the second is its replica.
     static func pulling(
         _ configuration: ReplicationConfiguration = .init(),
-        hasDisks: Bool = false,
-        version: ClusterVersion = .newest
+        hasDisks: Bool = false
     ) throws -> TestCluster {
         let cluster = TestCluster(2, configuration: configuration, hasDisks: hasDisks)
-        for index in 0..<2 { cluster.change(index) { shard, _ in shard.adopt(version) } }
         cluster.want([0, 1])
         cluster.start([0, 1])
         try cluster.run()

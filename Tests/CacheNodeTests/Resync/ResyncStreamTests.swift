@@ -7,25 +7,21 @@ import Testing
 @Suite struct ResyncStreamTests {
     private let keys = Keys.all
 
-    /// Counts the full items and the bare hashes in the snapshots in flight to a node.
-    private func snapshot(_ cluster: TestCluster) throws -> (items: Int, hashes: Int) {
-        var counts = (items: 0, hashes: 0)
-        for message in cluster.network where message.entry?.kind == .snapshot {
+    /// Counts the items in the parts in flight.
+    private func sentItems(_ cluster: TestCluster) throws -> Int {
+        var count = 0
+        for message in cluster.network where message.entry?.kind == .part {
             try message.bytes.withUnsafeBytes { raw in
                 let entry = try EntryFrame(UnsafeRawBufferPointer(rebasing: raw[Frame.headerBytes...]))
                 var reader = ByteReader(entry.payload)
-                while reader.remaining > 0 {
-                    if try reader.integer(UInt8.self) == 1 {
-                        _ = try reader.integer(UInt64.self)
-                        counts.hashes += 1
-                    } else {
-                        _ = try WireItem(&reader)
-                        counts.items += 1
-                    }
+                var items = ByteReader(try ResyncPart(&reader).items)
+                while items.remaining > 0 {
+                    _ = try WireItem(&items)
+                    count += 1
                 }
             }
         }
-        return counts
+        return count
     }
 
     @Test func `a resyncing replica takes the differences and drops what the primary does not have`() throws {
@@ -48,19 +44,22 @@ import Testing
         cluster.offer([0, 1])
         #expect(cluster.network.map(\.kind) == [.offer])
         try cluster.deliver(cluster.network.removeFirst())
-        #expect(cluster.network.map(\.kind) == [.resyncRequest])
-        try cluster.deliver(cluster.network.removeFirst())
-        let counts = try snapshot(cluster)
-        #expect(counts.items == 3)
-        #expect(counts.hashes == 3)
         try cluster.run()
+        var sent = 0
+        while cluster.look(1, { $0.replica.resyncs.pulls.resyncCount }) > 0 {
+            cluster.pull(1)
+            try cluster.deliver(cluster.network.removeFirst())
+            sent += try sentItems(cluster)
+            try cluster.run()
+        }
+        #expect(sent == 3)
         #expect(cluster.recordProposals())
         #expect(cluster.isInSync(1))
         #expect(cluster.content(1) == cluster.content(0))
         #expect(cluster.look(1) { $0.counters.resynced } == 1)
     }
 
-    @Test func `a resyncing replica whose inventory is too long resyncs from nothing`() throws {
+    @Test func `a resyncing replica whose inventory is too long for one part resyncs all the same`() throws {
         var configuration = ReplicationConfiguration()
         configuration.inventoryMax = 2
         let cluster = TestCluster(2, configuration: configuration)
@@ -71,24 +70,6 @@ import Testing
         }
         try cluster.settle([0, 1])
         #expect(cluster.isInSync(1))
-        #expect(cluster.content(1) == cluster.content(0))
-    }
-
-    @Test func `content travels in batches, each asked for by the one before`() throws {
-        var configuration = ReplicationConfiguration()
-        configuration.snapshotBytesMax = 200
-        let cluster = TestCluster(2, configuration: configuration)
-        cluster.start([0])
-        for key in keys { cluster.request(0, .set, key, String(repeating: "a", count: 100)) }
-        cluster.offer([0, 1])
-        var batches = 0
-        while !cluster.network.isEmpty {
-            let snapshots = cluster.network.filter { $0.entry?.kind == .snapshot }.count
-            #expect(snapshots <= 1)
-            batches += cluster.network[0].entry?.kind == .snapshot ? 1 : 0
-            try cluster.deliver(cluster.network.removeFirst())
-        }
-        #expect(batches >= 4)
         #expect(cluster.content(1) == cluster.content(0))
     }
 
@@ -106,6 +87,7 @@ import Testing
             while !cluster.isInSync(1) {
                 if cluster.network.isEmpty || Int.random(in: 0..<8, using: &random) == 0 {
                     try cluster.run()
+                    cluster.pull(1)
                     cluster.advance(0)
                     cluster.recordProposals()
                 }
@@ -120,7 +102,9 @@ import Testing
                     default: Result.later
                     }
                 let isRequired = cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)]
-                #expect((result == .pending) == (result != .later && isRequired), "seed \(seed)")
+                // A delete that finds a tombstone writes nothing.
+                let isWrite = result != .later && result != .done(.notFound, [])
+                #expect((result == .pending) == (isWrite && isRequired), "seed \(seed)")
                 if !cluster.network.isEmpty { try cluster.deliver(cluster.network.removeFirst()) }
             }
             try cluster.run()
@@ -171,7 +155,7 @@ import Testing
         cluster.advance(0)
         let again = cluster.take(to: 1)
         try cluster.deliver(offer)
-        #expect(cluster.network.map(\.kind) == [.resyncRequest])
+        #expect(cluster.network.map(\.kind) == [.comparison, .pull])
         try cluster.run()
         #expect(!cluster.look(1) { $0.isEqual(cluster.slice) })
         for message in again { try cluster.deliver(message) }

@@ -78,7 +78,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `a summary removes only the items of the tenants that it may`(isAllowed: Bool) {
-        let (node, hash) = (TestWorker(clusterVersion: .newest), KeyHash.hash(Array("k".utf8)))
+        let (node, hash) = (TestWorker(), KeyHash.hash(Array("k".utf8)))
         let client = TestClient(node)
         #expect(client.ask("ms k 1\r\nx\r\n") == "HD\r\n")
         node.pass(1000)

@@ -9,14 +9,13 @@ import Testing
     private let other = TestWorker()
     private let keys = (0..<3000).map { "key\($0)" }
 
-    private func node(_ scope: ListingScope = .cluster, version: ClusterVersion = .second) throws -> TestWorker {
+    private func node(_ scope: ListingScope = .cluster) throws -> TestWorker {
         var configuration = DataPlaneConfiguration()
         configuration.listings = scope
         let odd = stride(from: 1, to: Slice.count, by: 2).map { ($0, PeerNumber(2)) }
         let node = TestWorker(
             others: Dictionary(uniqueKeysWithValues: odd),
-            configuration: configuration,
-            clusterVersion: version
+            configuration: configuration
         )
         node.connect(2)
         for key in keys { _ = TestClient(isLocal(key) ? node : other).ask("set \(key) 0 0 1\r\nx\r\n") }
@@ -67,10 +66,9 @@ import Testing
         #expect(try ask(node, "lru_crawler mgdump 2") == "OK\r\nEN\r\n")
     }
 
-    @Test func `the setting and cluster version 1 keep a listing to the node`() throws {
+    @Test func `the setting keeps a listing to the node`() throws {
         let local = keys.filter(isLocal).sorted()
         #expect(listed(try ask(try node(.node), "lru_crawler metadump all")) == local)
-        #expect(listed(try ask(try node(version: .first), "lru_crawler metadump all")) == local)
         #expect(try ask(try node(.none), "lru_crawler metadump all") == "ERROR metadump not allowed\r\n")
     }
 

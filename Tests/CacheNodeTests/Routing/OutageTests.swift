@@ -22,7 +22,7 @@ import Testing
             rules: ReplicationRules = .all,
             disk: TestDisk? = nil
         ) throws {
-            node = TestWorker(clusterVersion: .newest, disk: disk)
+            node = TestWorker(disk: disk)
             var configuration = DataPlaneConfiguration()
             configuration.rules = rules
             let list = KeptDeletes(bytesMax: bytesMax, lock: nil)
@@ -269,17 +269,10 @@ import Testing
         #expect(rig.value == Self.missing)
     }
 
-    @Test(arguments: [(ClusterVersion.third, 0, 4), (.fourth, 1, 1)])
-    func `repeated deletes merge, and what cannot be kept is counted`(
-        version: ClusterVersion,
-        kept: Int,
-        dropped: Int
-    )
-        throws
-    {
-        let rig = try Rig(version: version, bytesMax: 400)
+    @Test func `repeated deletes merge, and what cannot be kept is counted`() throws {
+        let rig = try Rig(version: .fifth, bytesMax: 400)
         try rig.begin()
         for key in "kkjk" { rig.fail("delete \(key)") }
-        #expect(rig.list.statistics.count == kept && rig.list.statistics.dropped == dropped)
+        #expect(rig.list.statistics.count == 1 && rig.list.statistics.dropped == 1)
     }
 }

@@ -9,7 +9,6 @@ extension TestWorker {
     /// Flushes by prefix. No time passes, unless the flush has to wait.
     @discardableResult
     func flush(_ filter: FlushFilter) -> PrefixFlushResult? {
-        shards.withEach { $0.adopt(plane.topology.clusterVersion) }
         var result: PrefixFlushResult?
         plane.flush(filter, &turn) { result = $0 }
         for _ in 0..<2000 where result == nil { pass(plane.nextDeadline <= now.instant ? 0 : 2500) }
@@ -46,9 +45,8 @@ extension TestWorker {
         }
     }
 
-    @Test func `a flush reaches all slices in several iterations, and needs cluster version 5`() {
-        #expect(TestWorker(clusterVersion: .fourth).flush(FlushFilter(prefixes: ["a"])) == .awaitsUpgrade)
-        let worker = TestWorker(clusterVersion: .fifth)
+    @Test func `a flush reaches all slices in several iterations`() {
+        let worker = TestWorker()
         let client = TestClient(worker)
         for number in 0..<50 { _ = client.ask("set a\(number) 0 0 1\r\n1\r\nset b\(number) 0 0 1\r\n1\r\n") }
         let filter = FlushFilter(prefixes: ["a"], except: ["a49"])
@@ -63,7 +61,7 @@ extension TestWorker {
     }
 
     @Test func `a flush that has waited for a sweep in vain says so`() {
-        let worker = TestWorker(clusterVersion: .fifth)
+        let worker = TestWorker()
         _ = TestClient(worker).ask("set k 0 0 1\r\n1\r\n")
         for number in 0..<FlushRules.admittedMax {
             let rule = FlushRule(filter: FlushFilter(prefixes: ["\(number)"]), version: 1)
@@ -74,7 +72,7 @@ extension TestWorker {
     }
 
     @Test func `only the refills of matching keys are dropped`() {
-        let rig = CacheAsideRig(.primary, version: .fifth)
+        let rig = CacheAsideRig(.primary)
         let (first, second) = (rig.client(address: 1), rig.client(address: 2))
         rig.ask(first, "get u:1\r\n")
         rig.ask(second, "get u:2\r\n")

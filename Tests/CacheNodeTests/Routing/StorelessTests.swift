@@ -39,8 +39,10 @@ import Testing
         #expect(front.plane.requestCount == 0)
     }
 
-    @Test func `statistics and listings show an empty store`() {
-        let client = TestClient(front)
+    @Test func `statistics and a listing of this node show an empty store`() {
+        var configuration = DataPlaneConfiguration()
+        configuration.listings = .node
+        let client = TestClient(TestWorker.gateway(configuration: configuration))
         #expect(client.ask("stats\r\n").contains("STAT curr_items 0\r\n"))
         #expect(client.ask("lru_crawler metadump all\r\n") == "OK\r\nEND\r\n")
     }

@@ -92,7 +92,7 @@ import Testing
 
     @Test(.slow, arguments: [0, 10_000, 1_000_000])
     func `a value leaves from its disk record`(_ room: Int) {
-        let (sink, worker) = (Sink(room: room), TestWorker(clusterVersion: .third, disk: TestDisk()))
+        let (sink, worker) = (Sink(room: room), TestWorker(disk: TestDisk()))
         let client = TestClient(worker)
         worker.plane.valueSender = sink
         #expect(client.ask("set large 5 0 20000\r\n\(Self.value)\r\n") == "STORED\r\n")

@@ -152,13 +152,5 @@ import Testing
         endTurn()
         _ = TestClient(watcher.worker).ask("set a 0 0 1\r\nx\r\ndelete a\r\n")
         #expect(lines(watcher) == ["type=deleted key=a cmd=delete clsid=1 size=0"])
-
-        // Release 0.3 does not read the topics.
-        var buffer = ByteBuffer()
-        old.session.exportState()?.append(to: &buffer)
-        let state = try ByteReader.read(Array(buffer.array().dropLast())) { reader throws(MalformedBytes) in
-            try SessionState(&reader, itemBytesMax: 1024)
-        }
-        #expect(state.isClosing)
     }
 }

@@ -33,6 +33,15 @@ enum Keys {
     }()
 }
 
+extension ReplicationConfiguration {
+    /// Replicas serve no reads, so no write waits for the permit of one that the log has removed.
+    static var primaryReads: ReplicationConfiguration {
+        var configuration = ReplicationConfiguration()
+        configuration.reads = .primary
+        return configuration
+    }
+}
+
 /// One shard of a node, which exchanges encoded frames with other nodes.
 final class TestNode {
     let number: PeerNumber
@@ -58,7 +67,6 @@ final class TestNode {
             locks: nil
         )
         diskWork = shards.makeDiskWork()
-        if disk != nil { shards.withEach { $0.adopt(.third) } }
     }
 }
 
@@ -279,6 +287,23 @@ final class TestCluster {
         }
     }
 
+    /// Lets a replica ask for one part.
+    func pull(_ index: Int) {
+        var allowance = 1
+        change(index) { $0.pullParts(allowance: &allowance, &$1) }
+    }
+
+    /// Delivers all frames, and lets the replicas pull until their resyncs are complete. Comparisons do not begin.
+    func resync() throws {
+        try run()
+        for index in nodes.indices {
+            for _ in 0..<100 where look(index, { $0.replica.resyncs.pulls.resyncCount > 0 }) {
+                pull(index)
+                try run()
+            }
+        }
+    }
+
     /// Removes and returns the frames in flight to a node.
     func take(to index: Int) -> [Message] {
         let taken = network.filter { $0.to == index }
@@ -328,7 +353,7 @@ final class TestCluster {
         want(owners)
         for _ in 0..<20 {
             for index in nodes.indices { advance(index) }
-            try run()
+            try resync()
             if !recordProposals(), network.isEmpty { return }
             try run()
         }

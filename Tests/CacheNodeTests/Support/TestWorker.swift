@@ -30,7 +30,7 @@ final class TestWorker {
         hasStore: Bool = true,
         reads: ReadPlace = .primary,
         firstUse: UInt32 = 1,
-        clusterVersion: ClusterVersion = .first,
+        clusterVersion: ClusterVersion = .newest,
         locks: (any ShardLocks)? = nil,
         openMisses: OpenMisses? = nil,
         keptDeletes: KeptDeletes? = nil,
@@ -47,7 +47,6 @@ final class TestWorker {
             configuration: replication,
             locks: locks
         )
-        if disk != nil { shards.withEach { $0.adopt(clusterVersion) } }
         primaries = (0..<Slice.count).map { others[$0] ?? Self.own }
         self.shards = shards
         plane = DataPlane(
@@ -95,7 +94,7 @@ final class TestWorker {
         _ primaries: [PeerNumber],
         without gone: UInt32? = nil,
         needsPrimaryResponses: Bool = false,
-        clusterVersion: ClusterVersion = .first,
+        clusterVersion: ClusterVersion = .newest,
         epoch: UInt32 = 1,
         lacksQuorum: Bool = false,
         seesQuorum: Bool = true,
