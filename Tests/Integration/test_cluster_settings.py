@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 
 import support
-from released import directories
 from released.saved_store import Client, has_short_cas_values
 from test_upgrade import NAMES, NEWEST, PREVIOUS, MixedTest, RollingTest
 
@@ -76,6 +75,13 @@ class ClusterSettingsTest(SettingsTest):
                 if replicas == 2:
                     self.wait_every_node_has_every_item()
 
+    def test_new_nodes_with_different_values_form_one_cluster(self) -> None:
+        self.cluster(start=False)
+        self.nodes.configure("n3", replicas=2)
+        self.start(*NAMES)
+        self.until("one value", lambda: len({self.nodes.status(name)["replicas"] for name in NAMES}) == 1)
+        self.until("a warning", lambda: self.nodes.status("n1").get("membersWithOtherSettings"))
+
     def test_a_new_node_with_other_values_joins_follows_the_cluster_and_warns(self) -> None:
         self.cluster(start=False).set_seeds(2)
         self.start("n1", "n2")
@@ -88,16 +94,6 @@ class ClusterSettingsTest(SettingsTest):
         # With its own value, n3 would have had the only copy of its items.
         self.nodes.kill("n3")
         self.assert_all_there(self.nodes, checker, keys)
-
-    def test_at_cluster_version_1_a_reloaded_value_waits_for_finalization(self) -> None:
-        directories.restore("0.2", self.cluster(start=False))
-        self.start(*NAMES)
-        for name in NAMES:
-            self.reload(name, replicas=2)
-        self.assert_keeps(1, "safe")
-        self.until("nothing blocks the upgrade", lambda: not self.nodes.status("n1")["upgrade"]["blockers"])
-        self.henge("upgrade", "finalize")
-        self.wait_adopted(2, "safe")
 
 
 class MixedSettingsTest(SettingsTest, MixedTest):

@@ -15,11 +15,10 @@ import support
 from documents import TOP
 from harness import nodes, value_corpus
 from harness.memory_watch import MIB
-from released import directories
 from stored_items import BatchClient, Snapshot
 from support import reports
 from test_hot_restart import HotRestarts
-from test_upgrade import NAMES, MixedTest, VersionTest
+from test_upgrade import MixedTest
 
 MEMORY_BYTES = 16 * MIB
 # The last is stored in chunks.
@@ -158,41 +157,3 @@ class RollbackTest(MixedTest):
             self.assertGreater(cluster.metrics("n1")[COMPRESSED], len(before) / 2)
             restart("n1", program)
             self.assertEqual(items.held().keys() ^ before.keys(), set())
-
-
-class OldClusterVersionTest(VersionTest):
-    @support.long
-    def test_the_default_compresses_only_after_the_finalization_and_does_not_warn(self) -> None:
-        cluster = self.cluster(start=False, memory=str(MEMORY_BYTES))
-        # At cluster version 4.
-        directories.restore("0.5", cluster)
-        items = Items(cluster)
-        self.start(*NAMES)
-        items.write(1.8)
-        self.assertEqual([cluster.metrics(name)[COMPRESSED] for name in NAMES], [0, 0, 0])
-        self.assertNotIn("compression", cluster.run("status", via="n1").stdout)
-        self.finalize()
-        self.until("items are compressed", lambda: items.write(0.1) or cluster.metrics("n1")[COMPRESSED] > 0)
-
-
-class UpgradeTest(MixedTest):
-    # The last release without compression.
-    release = "0.4"
-
-    @support.long
-    def test_compression_waits_for_the_finalization_so_that_a_rollback_keeps_the_items(self) -> None:
-        cluster = self.cluster(1, start=False, memory=str(MEMORY_BYTES))
-        file, items = cluster.directory / "n1.toml", Items(cluster)
-        cluster.install("n1", self.old)
-        self.start("n1")
-        items.write(1)
-        for program in (self.new, self.old, self.new):
-            before = items.held()
-            file.write_text('store.compression = "lz4"' if program == self.new else "")
-            self.hot_restart("n1", program)
-            self.assertEqual(items.held().keys() ^ before.keys(), set())
-            items.write(0.5)
-        self.assertEqual(cluster.metrics("n1")[COMPRESSED], 0)
-        self.until("the warning", lambda: "compression is configured but off" in cluster.run("status", via="n1").stdout)
-        self.henge("upgrade", "finalize", program=self.new)
-        self.until("items are compressed", lambda: items.write(0.1) or cluster.metrics("n1")[COMPRESSED] > 0)

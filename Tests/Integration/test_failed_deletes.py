@@ -329,18 +329,3 @@ class FailedDeleteTest(FailedDeletes):
             self.nodes.run("flush", "--yes", via="n2").check_returncode()
             self.wait_advice(False)
             self.wait_serving(self.nodes, self.node, gateway.client)
-
-    @support.long
-    def test_before_cluster_version_4_failed_deletes_are_dropped_and_counted(self) -> None:
-        directories.restore("0.4", self.prepare())
-        self.start()
-        talk = self.talk(self.node)
-        self.store(talk, keys("deleted"))
-        with self.outage(self.node):
-            self.assert_fail(talk, (f"delete {key}" for key in keys("deleted")))
-            time.sleep(RETRIES_SECONDS)
-            metrics = self.nodes.metrics("n1")
-            self.assertEqual((metrics[KEPT], metrics[DROPPED]), (0, len(keys("deleted"))))
-        self.wait_serving(self.nodes, self.node)
-        self.assert_values(talk, keys("deleted"), "old")
-        self.wait_advice(True)

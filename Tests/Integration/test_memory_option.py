@@ -17,7 +17,6 @@ from harness.generator import Generator
 from harness.memory_watch import MIB, MemoryWatch
 from harness.nodes import Cluster, Node
 from support import ClusterTest, reports
-from test_upgrade import MixedTest, RollingCluster
 from test_users import Talk
 
 
@@ -96,51 +95,3 @@ class MemoryOptionTest(ClusterTest):
         for megabytes, *arguments in ((128,), (128, "-t", "4"), (256, "-t", "4"), (512, "-t", "8")):
             with self.subTest(megabytes=megabytes, arguments=arguments):
                 self.check(megabytes, *arguments)
-
-
-class RollingMemcachedCluster(LimitedCluster, RollingCluster):
-    pass
-
-
-class MemoryOptionUpgradeTest(MixedTest):
-    release = "0.3"
-
-    def make(self, count: int, **options) -> RollingCluster:
-        self.nodes = RollingMemcachedCluster(support.henge, count, **options)
-        return self.nodes
-
-    @support.long
-    def test_a_store_that_has_grown_under_0_3_keeps_its_size(self) -> None:
-        cluster = self.cluster(1, start=False, memory="128", arguments=("--save-on-stop",))
-        keys = [f"key:{number}" for number in range(1600)]
-
-        def fill() -> None:
-            with contextlib.closing(Talk(cluster.nodes[0].client)) as talk:
-                self.assertEqual({talk.set(key, "x" * 100_000) for key in keys}, {"STORED"})
-
-        def present() -> int:
-            with contextlib.closing(Talk(cluster.nodes[0].client)) as talk:
-                return sum(talk.ask(f"mg {key}") == "HD" for key in keys)
-
-        cluster.install("n1", self.old)
-        self.start("n1")
-        self.hot_restart("n1", self.new)
-        fill()
-        smaller = present()
-        self.hot_restart("n1", self.old, "--force")
-        fill()
-        whole = present()
-        self.assertGreater(whole, smaller)
-        self.hot_restart("n1", self.new)
-        self.assertEqual(present(), whole)
-        self.hot_restart("n1", self.new)
-        self.assertEqual(present(), whole)
-        self.restart("n1")
-        self.assertEqual(present(), whole)
-
-        self.hot_restart("n1", self.old, "--force")
-        fill()
-        whole = present()
-        self.assertGreater(whole, smaller)
-        self.restart("n1", self.new)
-        self.assertEqual(present(), whole)

@@ -10,7 +10,6 @@ import support
 from harness import disk, nodes, value_corpus
 from harness.gateways import Gateway, add_key
 from harness.nodes import Cluster
-from test_upgrade import MixedTest
 from test_users import PASSWORD, Talk, Users
 
 COUNT, VALUE_BYTES = 600, 700
@@ -143,14 +142,3 @@ class MissingReportTest(support.ClusterTest):
         self.assertEqual(report["missingMembers"], ["n3"])
         self.assertAlmostEqual(report["total"]["items"], 6000, delta=300)
         self.assertIn("no report from n3", without_n3())
-
-
-class OldNodeTest(MixedTest):
-    # The last release without the report.
-    release = "0.4"
-
-    @support.long
-    def test_the_command_says_that_a_node_is_too_old(self) -> None:
-        self.cluster(1, start=False).install("n1", self.old)
-        self.start("n1")
-        self.assertIn("older release", self.nodes.run("memory", via="n1").stderr)

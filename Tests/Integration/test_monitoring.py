@@ -25,13 +25,6 @@ DASHBOARD = OPS / "grafana/henge.json"
 VARIABLES = {"$cluster": "shop", "$node": ".*", "$__rate_interval": "1m"}
 # Keeps memcached_exporter's name, which existing dashboards use.
 EXCEPTION = "memcached_uptime_seconds"
-# Released names that are kept as aliases, although they are not in base units.
-ALIASES = {
-    "henge_gossip_inbox_age_max_microseconds",
-    "henge_write_wait_max_microseconds",
-    "process_cpu_system_microseconds",
-    "process_cpu_user_microseconds",
-}
 
 
 def promtool(*arguments: object, **options) -> subprocess.CompletedProcess[str]:
@@ -90,7 +83,7 @@ class MetricsTest(Users):
         self.assertTrue(0 < after[local] < after[forwarded], (after[local], after[forwarded]))
         self.assertGreater(after["henge_evicted_age_seconds_count"], 0)
         complaints = promtool("check", "metrics", input=page(node)).stdout.splitlines()
-        self.assertEqual([line for line in complaints if EXCEPTION not in line and line.split()[0] not in ALIASES], [])
+        self.assertEqual([line for line in complaints if EXCEPTION not in line], [])
         reports.append(f"{len(alone)} series at the start, {len(after)} with two peers, before and after clients")
 
     def invent_names(self, node: nodes.Node) -> int:

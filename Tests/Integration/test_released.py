@@ -38,12 +38,23 @@ from test_upgrade import NAMES, NEWEST, PATIENCE_SECONDS, SHORT_DELAY, RollingCl
 from test_users import Talk
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-# Released names that no longer exist. CHANGELOG.md must list each.
-RETIRED = {"henge_claims_failed_total", "henge_cut_overs_aborted_total", "cut_overs_aborted"}
+# Names of the latest release that no longer exist. CHANGELOG.md must list each.
+RETIRED = {
+    "henge_claims_total",
+    "henge_gossip_inbox_age_max_microseconds",
+    "henge_in_sync_exclusions_total",
+    "henge_renounced_total",
+    "henge_takeovers_total",
+    "henge_write_wait_max_microseconds",
+    "process_cpu_system_microseconds",
+    "process_cpu_user_microseconds",
+    "slices_started_empty",
+    "slices_taken_over",
+}
 # Settings whose default has changed since the latest release, each with its present default as `config print` shows it,
 # for example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
 CHANGED_DEFAULTS: dict[str, str] = {"client.listen": '["127.0.0.1:11211"]', "cluster.cas-bits": '"auto"'}
-# Those that had changed by the latest release. CHANGELOG.md and docs/internals/older-releases.md must name each.
+# Those that had changed by the latest release. CHANGELOG.md must name each.
 EARLIER_CHANGED_DEFAULTS = {"cluster.reads": '"nearest"', "store.compression": '"auto"'}
 # OpenSSL's X509_V_FLAG_NO_CHECK_TIME, for which Python has no name.
 IGNORE_DATES = 0x200000
@@ -135,6 +146,16 @@ class DataDirectoryTest(RecordedCluster):
     def test_three_nodes_of_a_release_keep_their_ids_and_keys(self, release: str) -> None:
         self.assert_opens(release, 3)
 
+    @releases.each(releases.since("0.2")[:-1])
+    def test_two_of_three_nodes_of_a_release_raise_the_version_and_the_third_follows(self, release: str) -> None:
+        recording = directories.restore(release, self.cluster(start=False))
+        for name in NAMES[:2]:
+            self.nodes.start(name)
+        self.until("the raise", lambda: self.is_at(releases.OLDEST_SERVED))
+        self.start("n3")
+        self.wait_at(releases.OLDEST_SERVED)
+        self.assert_opened(recording)
+
     @releases.each(releases.ALL)
     def test_a_single_node_of_a_release_keeps_its_id_and_keys(self, release: str) -> None:
         self.assert_opens(release, 1)
@@ -151,7 +172,7 @@ class DataDirectoryTest(RecordedCluster):
     @releases.each(releases.since("0.3"))
     def test_the_cluster_settings_of_a_release_hold_before_and_after_finalization(self, release: str) -> None:
         recording = self.start_configured(release)
-        self.wait_at(releases.CLUSTER_VERSIONS[release])
+        self.wait_at(releases.OLDEST_SERVED)
         self.assert_opened(recording)
         self.assert_recorded_settings()
         self.finalize()
@@ -206,7 +227,8 @@ class SavedClusterTest(RecordedCluster, RecordedItems):
                 self.assertLessEqual({"after-outage=keep", "sessions.prefixes=login:"}, set(adopted.split()))
 
     def assert_whole_through_finalization(self, version: int) -> None:
-        self.wait_at(version)
+        """`version` is that of the recording."""
+        self.wait_at(releases.OLDEST_SERVED)
         self.assert_settings_of(version)
         self.assert_rights_hold()
         self.finalize()
@@ -217,9 +239,9 @@ class SavedClusterTest(RecordedCluster, RecordedItems):
     def test_a_held_cluster_of_a_release_stays_held_and_opens_whole(self, release: str) -> None:
         previous = releases.before(release)
         self.start_saved(release, saved_cluster.HELD, previous)
-        self.wait_at(releases.CLUSTER_VERSIONS[previous])
+        self.wait_at(releases.OLDEST_SERVED)
         self.wait_held(True)
-        self.assert_not_finalizing(releases.CLUSTER_VERSIONS[previous])
+        self.assert_not_finalizing(releases.OLDEST_SERVED)
         self.assert_whole_through_finalization(releases.CLUSTER_VERSIONS[previous])
 
     @releases.each(releases.since("0.6"))
@@ -386,7 +408,6 @@ class SettingsTest(ClusterTest):
         for page, keys in (
             ("CHANGELOG.md", [*CHANGED_DEFAULTS, *self.changed_earlier]),
             ("docs/upgrading.md", CHANGED_DEFAULTS),
-            ("docs/internals/older-releases.md", self.changed_earlier),
         ):
             text = (ROOT / page).read_text()
             self.assertEqual([key for key in keys if f"`{key}`" not in text], [], page)
@@ -436,8 +457,8 @@ class SettingsOfRelease04Test(SettingsTest):
 class InterfaceTest(ClusterTest):
     maxDiff = None
 
-    def test_every_released_name_still_exists(self) -> None:
-        names = set().union(*map(interfaces.recorded, releases.ALL))
+    def test_every_name_of_the_latest_release_still_exists(self) -> None:
+        names = interfaces.recorded(releases.LATEST)
         missing = {line for line in names if not RETIRED.intersection(line.split())}
         support.reports.append(f"{len(missing):,} names")
         missing -= interfaces.of_program(support.henge) | interfaces.of_source(lambda path: (ROOT / path).read_text())

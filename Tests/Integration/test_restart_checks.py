@@ -12,12 +12,11 @@ import time
 
 import support
 import test_disks
-import test_upgrade
 from harness import clocks, nodes, ports
 from harness.bench_restarts import allow_connections
 from harness.gateways import Gateway
 from harness.nodes import Cluster
-from released import directories
+from released import directories, releases
 from test_hot_restart import HotRestarts
 from test_tls import Authority, SecuredTalk
 from test_users import Talk, is_closed
@@ -54,35 +53,27 @@ class FullDiskTest(HotRestarts):
         self.assertEqual((self.takeovers(cluster, "n1"), talk.get("key")), (1, "value"))
 
 
-class ClusterVersion1Test(test_upgrade.RollingTest):
-    def test_a_restart_with_settings_that_the_members_would_refuse_is_refused(self) -> None:
-        directories.restore("0.2", self.cluster(start=False))
-        self.start(*test_upgrade.NAMES)
-        for settings in ({"replicas": 2}, {"partition": "available"}):
-            self.nodes.configure("n1", **settings)
-            self.assertIn("henge upgrade finalize", self.henge("restart", code=REFUSED))
-        self.until("nothing blocks the upgrade", lambda: not self.nodes.status("n1")["upgrade"]["blockers"])
-        self.henge("upgrade", "finalize")
-        self.henge("restart", "--dry-run")
-
-
 class OldReleaseTest(support.ClusterTest):
-    """The question that a running node of release 0.4 asks the installed program before a hot restart."""
+    """The question that a running node asks the installed program before a hot restart."""
 
-    def preflight(self, count: int, **more: int) -> subprocess.CompletedProcess[str]:
+    def preflight(self, release: str, count: int) -> subprocess.CompletedProcess[str]:
         cluster = self.cluster(count, start=False)
-        directories.restore("0.4", cluster)
-        request = {"manifestVersion": 1, "storeFormat": 1, "shardCount": 1, "sockets": [], "fixed": {}} | more
+        directories.restore(release, cluster)
+        request = {"manifestVersion": 1, "storeFormat": 1, "shardCount": 1, "sockets": [], "fixed": {}}
         program, *arguments = cluster.command(cluster.node("n1"))
         command = [program, f"--preflight={json.dumps(request)}", *arguments]
         return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
 
-    def test_a_member_of_0_4_is_told_to_upgrade_to_0_5_first(self) -> None:
-        self.assertIn("upgrade all members to 0.5 first", self.preflight(3).stderr)
+    @releases.each(("0.3", "0.4", "0.5"))
+    def test_a_node_of_a_release_is_told_to_finalize_0_6_first(self, release: str) -> None:
+        for count in (1, 3):
+            done = self.preflight(release, count)
+            self.assertEqual(done.returncode, 2)
+            self.assertIn("upgrade all members to 0.6 and run 'henge upgrade finalize' first", done.stderr)
 
-    def test_a_single_node_of_0_4_and_a_member_of_0_5_may_restart(self) -> None:
-        # Release 0.5 adds its memory to the question.
-        for done in (self.preflight(1), self.preflight(3, memoryBytes=64 << 20)):
+    def test_a_node_of_a_finalized_0_6_may_restart(self) -> None:
+        for count in (1, 3):
+            done = self.preflight("0.6", count)
             self.assertEqual(done.returncode, 0, done.stderr)
 
 

@@ -1,4 +1,4 @@
-"""The stores of releases 0.3 and 0.6 open whole in the present program, and what a rollback keeps."""
+"""The store of release 0.6 opens whole in the present program, and what a rollback keeps."""
 
 from __future__ import annotations
 
@@ -39,7 +39,6 @@ TOMBSTONE_SHARE, TOMBSTONE_SECONDS = 50, 60
 # The time that the delayed flush leaves for the restart of one node, however small it is.
 RESTART_SECONDS = 5
 NO_TENANTS = "default - read,write,flush -\n"
-REFUSED = 4
 
 
 @dataclasses.dataclass(frozen=True)
@@ -308,16 +307,6 @@ class ProcessStoreUpgradeTest(StoreUpgrade, MixedTest):
         self.check_upgrade(Setup(1, SINGLE_BYTES, workers=1, fill=1.1), self.by_saved_store)
 
     @support.long
-    def test_a_full_node_of_0_3_keeps_everything_by_henge_restart(self) -> None:
-        self.old = released_program("0.3")
-        self.check_upgrade(Setup(1, SINGLE_BYTES - ODD_BYTES, workers=4, fill=1.1), self.by_hot_restart)
-
-    @support.long
-    def test_a_full_node_of_0_3_keeps_everything_by_its_saved_store(self) -> None:
-        self.old = released_program("0.3")
-        self.check_upgrade(Setup(1, SINGLE_BYTES, workers=1, fill=1.1), self.by_saved_store)
-
-    @support.long
     def test_a_cluster_keeps_everything_by_henge_restart(self) -> None:
         self.check_upgrade(Setup(3, MEMBER_BYTES, workers=1, fill=0.5), self.by_hot_restart)
 
@@ -398,21 +387,6 @@ class StoreFormatTest(MixedTest):
     def client(self) -> BatchClient:
         return BatchClient(self.nodes.node("n1").client)
 
-    def assert_needs_force(self, program: str) -> None:
-        """The restart is refused and changes nothing. With --force, the node starts empty."""
-        running = self.nodes.installed("n1")
-        with self.client() as client:
-            keys = client.store([("key", 10, "")])
-            # The refusal goes by the count of items in the node's last report.
-            deadline = time.monotonic() + PATIENCE_SECONDS
-            nodes.poll("the item's report", deadline, lambda: self.nodes.status("n1")["members"][0]["items"] > 0)
-            self.nodes.install("n1", program)
-            self.assertIn("--force", self.henge("restart", program=program, code=REFUSED))
-            self.assert_runs(self.nodes.node("n1").process.pid, running)
-            self.assertTrue(client.snapshot(keys)["key"])
-            self.hot_restart("n1", program, "--force")
-            self.assertIsNone(client.snapshot(keys)["key"])
-
     @support.long
     def test_new_versions_are_above_those_of_the_release_even_if_the_clock_goes_back(self) -> None:
         self.start_release(1, memory=str(MEMBER_BYTES))
@@ -431,16 +405,6 @@ class StoreFormatTest(MixedTest):
             self.assertEqual(list(stored_items.hits(client.snapshot(keys))), keys[2::3])
             after = client.snapshot(client.store((key, 10, "") for key in keys))
         self.assertEqual([key for key in keys if after[key].cas <= before[key].cas][:3], [])
-
-    @support.long
-    def test_a_single_node_of_0_3_needs_force_if_its_memory_changes_too(self) -> None:
-        self.old = released_program("0.3")
-        self.start_release(1)
-        usual, file = self.nodes.command, self.nodes.directory / "n1.toml"
-        self.nodes.command = lambda node: [word for word in usual(node) if word not in ("--memory", self.nodes.memory)]
-        self.start("n1")
-        file.write_text('[store]\nmemory = "128MiB"\n')
-        self.assert_needs_force(self.new)
 
     @support.long
     def test_a_single_node_rolls_back_with_every_item_in_memory_and_on_disk(self) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import copy
-import itertools
 import json
 import pathlib
 import shutil
@@ -28,7 +27,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASE, PREVIOUS, NEWEST = releases.LATEST, releases.CLUSTER_VERSIONS[releases.LATEST], 6
 NAMES = ["n1", "n2", "n3"]
 # The peer protocol that gossip advertises at each cluster version.
-PROTOCOLS = {1: 14, 2: 15, 3: 16, 4: 17, 5: 18, 6: 19}
+PROTOCOLS = {4: 17, 5: 18, 6: 19}
 SHORT_DELAY = "1s"
 # A cluster that keeps its version for this long, with the short delay, is not about to finalize.
 BLOCKED_SECONDS = 3.0
@@ -211,18 +210,23 @@ class NewClusterTest(VersionTest):
         self.cluster()
         self.wait_finalized()
 
-    def test_a_node_greets_gateways_of_0_3_to_0_6_with_a_protocol_that_they_speak(self) -> None:
+    def test_a_node_greets_gateways_of_0_6_and_closes_the_links_of_older_ones(self) -> None:
         node = self.cluster(1, arguments=("--cluster-name", "c")).node("n1")
         hello, gateway_lane, topology_worker = 1, 4, 255
-        for newest, worker in itertools.product(range(PROTOCOLS[2], PROTOCOLS[NEWEST]), (0, topology_worker)):
+
+        def reply(newest: int, worker: int) -> bytes:
             # The layout is in docs/internals/formats.md.
             fields = struct.pack("<HHQQQBBQB", newest, 13, 1, newest, 1, gateway_lane, worker, 0, 0)
             frame = bytes([hello, len(fields)]) + fields + b"\x01c"
             with socket.create_connection(node.cluster, PATIENCE_SECONDS) as link, link.makefile("rb") as replies:
                 link.sendall(struct.pack("<I", len(frame)) + frame)
-                _, kind, _, high, low = struct.unpack("<IBBHH", replies.read(10))
+                return replies.read(10)
+
+        for worker in (0, topology_worker):
+            _, kind, _, high, low = struct.unpack("<IBBHH", reply(PROTOCOLS[PREVIOUS], worker))
             self.assertEqual(kind, hello)
-            self.assertIn(newest, range(low, high + 1))
+            self.assertIn(PROTOCOLS[PREVIOUS], range(low, high + 1))
+            self.assertEqual(reply(PROTOCOLS[PREVIOUS - 1], worker), b"")
 
 
 class FinalizationTest(VersionTest):
@@ -234,7 +238,7 @@ class FinalizationTest(VersionTest):
     def start_recorded(self, release: str, count: int = 3) -> None:
         directories.restore(release, self.cluster(count, start=False))
         self.start(*NAMES[:count])
-        self.wait_at(releases.CLUSTER_VERSIONS[release])
+        self.wait_at(releases.OLDEST_SERVED)
 
     @releases.each(releases.since("0.2"), long=BETWEEN)
     def test_an_upgrade_from_a_release_waits_a_day_unless_it_is_finalized_and_loses_no_item(self, release: str) -> None:
@@ -260,12 +264,12 @@ class FinalizationTest(VersionTest):
             self.stop(name)
         self.start(*NAMES)
         self.wait_held(True)
-        self.assert_not_finalizing(releases.CLUSTER_VERSIONS[release])
+        self.assert_not_finalizing(releases.OLDEST_SERVED)
 
         self.stop("n3")
         self.upgrade("resume")
         self.wait_held(False)
-        self.assert_blocked_by("n3", releases.CLUSTER_VERSIONS[release])
+        self.assert_blocked_by("n3", releases.OLDEST_SERVED)
         # n3 returns with the hold that it stored. The later resume wins.
         self.start("n3")
         self.wait_finalized()
@@ -296,10 +300,8 @@ class LoggedIn(clients.Pymemcache):
 class MixedTest(VersionTest):
     """Helpers for the previous release and the present program in one cluster."""
 
-    release = RELEASE
-
     def setUp(self) -> None:
-        self.old, self.new = released_program(self.release), str(pathlib.Path(support.henge).resolve())
+        self.old, self.new = released_program(RELEASE), str(pathlib.Path(support.henge).resolve())
 
     def assert_runs(self, pid: int, program: str) -> None:
         self.assertEqual(str(pathlib.Path(f"/proc/{pid}/exe").readlink()), program)
@@ -357,7 +359,7 @@ class ReleasedProgramTest(MixedTest):
             node.arguments += ("--users-file", str(users), "--gateways-file", str(gateways))
 
     @contextlib.contextmanager
-    def serving(self, count: int, gateway_release: str = RELEASE) -> Iterator[None]:
+    def serving(self, count: int) -> Iterator[None]:
         """Starts the nodes, the released gateway g1, and g2 with the present program.
 
         Each gets verified load, and one idle connection.
@@ -366,7 +368,7 @@ class ReleasedProgramTest(MixedTest):
         ids = {name: self.identity(name)["id"] for name in NAMES}
         self.gateways = {
             name: self.enterContext(self.nodes.gateway(program, *self.gateway_arguments, name=name))
-            for name, program in (("g1", released_program(gateway_release)), ("g2", self.new))
+            for name, program in (("g1", self.old), ("g2", self.new))
         }
         self.idle = {
             server.name: self.enterContext(contextlib.closing(Talk(server.client, ("shop", PASSWORD))))
@@ -471,15 +473,6 @@ class ReleasedProgramTest(MixedTest):
             self.assertEqual([name for name, before in files.items() if (data / name).read_bytes() != before], [])
 
     @support.long
-    def test_a_gateway_of_0_4_works_through_the_roll_and_the_finalization(self) -> None:
-        self.prepare(*NAMES)
-        with self.serving(5_000, gateway_release="0.4"):
-            self.roll(self.new, PREVIOUS, *NAMES)
-            self.finalize()
-            # The gateway connects to a node of the finalized cluster, and then upgrades.
-            self.roll(self.new, NEWEST, "n2", "g1")
-
-    @support.long
     def test_the_release_is_refused_with_a_directory_from_before_finalization(self) -> None:
         self.prepare(*NAMES)
         self.start(*NAMES)
@@ -509,36 +502,72 @@ class ReleasedProgramTest(MixedTest):
                     with self.verified_load(2_000, LoggedIn.library):
                         self.assert_both_programs_work_at(PREVIOUS)
 
-
-class TooOldTest(MixedTest):
-    release = "0.4"
-
-    def start_two(self, program: str) -> None:
-        """At cluster version 3, which both programs support."""
-        directories.restore(self.release, self.cluster(start=False))
-        for name in NAMES:
-            self.nodes.install(name, program)
+    @support.long
+    def test_a_stopped_cluster_of_0_5_is_raised_to_the_version_of_the_release_and_rolls_back_to_it(self) -> None:
+        directories.restore("0.5", self.cluster(start=False))
         self.start(*NAMES)
-        self.stop("n3")
+        with self.verified_load(2_000):
+            for name in NAMES:
+                self.hot_restart(name, self.old)
+        self.assert_both_programs_work_at(PREVIOUS)
 
-    def assert_third_exits(self, program: str, words: str) -> None:
-        self.nodes.install("n3", program)
-        self.nodes.start("n3")
-        self.assertEqual(self.nodes.wait_exit("n3", PATIENCE_SECONDS), 1)
-        self.assertIn(words, self.nodes.log_tail("n3"))
+
+class NotFinalizedTest(MixedTest):
+    """The previous release runs at the cluster version of the one before it."""
+
+    ADVICE = "run 'henge upgrade finalize'"
+
+    def setUp(self) -> None:
+        super().setUp()
+        directories.restore(releases.before(RELEASE), self.cluster(start=False))
+        gateways = self.nodes.directory / "gateways"
+        self.gateway_key = add_key(self.old, gateways, "web")
+        for node in self.nodes.nodes:
+            node.arguments += ("--gateways-file", str(gateways))
+            self.nodes.install(node.name, self.old)
+        self.start(*NAMES)
+        self.wait_at(PREVIOUS - 1)
+
+    def finalize_release(self) -> None:
+        self.until("nothing blocks the upgrade", lambda: not self.upgrade()["blockers"])
+        self.henge("upgrade", "finalize", program=self.old)
+        self.wait_at(PREVIOUS)
 
     @support.long
-    def test_a_member_of_0_4_is_refused(self) -> None:
-        self.start_two(self.new)
-        self.assert_third_exits(self.old, "upgrade this node")
+    def test_a_hot_restart_is_refused_and_the_cluster_serves_on(self) -> None:
+        with self.verified_load(2_000) as running:
+            self.assertIn(self.ADVICE, self.henge("version", "--compatible", code=4))
+            self.nodes.install("n1", self.new)
+            for flags in ((), ("--force",)):
+                self.assertIn(self.ADVICE, self.henge("restart", *flags, code=4))
+            self.assert_runs(self.nodes.node("n1").process.pid, self.old)
+            running.progress(2_000, PATIENCE_SECONDS)
+            self.assertTrue(self.is_at(PREVIOUS - 1))
+
+            self.finalize_release()
+            self.henge("version", "--compatible")
+            self.hot_restart("n1", self.new)
+            self.assertEqual(running.counts.moved, 0)
 
     @support.long
-    def test_the_present_program_stays_out_of_a_cluster_of_0_4(self) -> None:
-        advice = "upgrade all members to 0.5 first"
-        self.start_two(self.old)
-        self.assertIn(advice, self.henge("version", "--compatible", code=4))
-        self.assert_third_exits(self.new, advice)
-        self.nodes.install("n3", self.old)
-        self.start("n3")
-        self.nodes.install("n1", self.new)
-        self.assertIn(advice, self.henge("restart", code=4))
+    def test_a_node_that_starts_without_a_preflight_exits_and_rolls_back(self) -> None:
+        own = self.identity("n3")["id"]
+        with self.verified_load(2_000):
+            self.stop("n3")
+            self.nodes.install("n3", self.new)
+            self.nodes.start("n3")
+            self.assertEqual(self.nodes.wait_exit("n3", PATIENCE_SECONDS), 1)
+            self.assertIn(f"roll this node back to 0.6, {self.ADVICE}", self.nodes.log_tail("n3"))
+            self.nodes.install("n3", self.old)
+            self.start("n3")
+            self.wait_at(PREVIOUS - 1)
+        self.assertEqual((self.identity("n3")["id"], self.identity("n3")["format"]), (own, PREVIOUS - 1))
+
+    @support.long
+    def test_a_gateway_says_why_it_does_not_serve_until_the_finalization(self) -> None:
+        gateway = self.nodes.gateway(self.new, "--gateway-key-file", str(self.gateway_key))
+        gateway.start()
+        self.addCleanup(gateway.close)
+        self.until("the advice", lambda: self.ADVICE in gateway.log.read_text())
+        self.finalize_release()
+        gateway.wait_ready(PATIENCE_SECONDS)
