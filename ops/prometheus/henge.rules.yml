@@ -256,17 +256,13 @@ groups:
             {{ $labels.node }} in {{ $labels.cluster }} is rejecting traffic on its cluster port: {{ $labels.cause }}
           runbook_url: file:///usr/share/henge/runbooks/HengeSealingRefused.md
 
-      # Fires if members differ, or if a node was rejected because of its settings and therefore cannot be scraped.
       - alert: HengeSettingsDiffer
         expr: |
-          ((count by (job, cluster) (group by (job, cluster, hash) (
+          (count by (job, cluster) (group by (job, cluster, hash) (
               henge_settings_info * on (job, instance) group_left (cluster) henge_node_info)) > 1
             or max by (job, cluster) (
               henge_members_differing * on (job, instance) group_left (cluster) henge_node_info) > 0)
-            unless on (job, cluster) henge:restarting)
-          or sum by (job, cluster) (
-            increase(henge_membership_events_total{type="configuration-differs"}[30m])
-            * on (job, instance) group_left (cluster) henge_node_info) > 0
+          unless on (job, cluster) henge:restarting
         for: 15m
         labels: {severity: warning}
         annotations:

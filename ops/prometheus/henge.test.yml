@@ -339,24 +339,6 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
       - {alertname: HengeSettingsDiffer, eval_time: 40m}
 
-  - name: HengeSettingsDiffer reports a rejected node
-    interval: 1m
-    input_series:
-      - *n1
-      - series: 'henge_membership_events_total{job="henge", instance="a", type="configuration-differs"}'
-        values: 0x19 1x40
-    alert_rule_test:
-      - {alertname: HengeSettingsDiffer, eval_time: 19m}
-      - {alertname: HengeSettingsDiffer, eval_time: 34m}
-      - alertname: HengeSettingsDiffer
-        eval_time: 35m
-        exp_alerts:
-          - exp_labels: {severity: warning, job: henge, cluster: shop}
-            exp_annotations:
-              summary: "nodes of shop differ in settings that should match"
-              runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
-      - {alertname: HengeSettingsDiffer, eval_time: 51m}
-
   - name: HengeDiskFailed fires until the node is restarted
     interval: 1m
     input_series:
