@@ -175,8 +175,8 @@ final class ClusterWatch {
     }
 
     private func outage(_ healthy: [Process]) -> ServiceCheck.Outage? {
-        // A node that stops gives up its lease, and then waits for the open requests of its clients.
-        let staying = healthy.filter { !$0.control.lifecycle.isDrainingClients }
+        // A node that stops or restarts gives up its lease, and then waits for the open requests of its clients.
+        let staying = healthy.filter { !$0.control.lifecycle.isDrainingClients && !$0.control.lifecycle.isRestarting }
         if let process = staying.first(where: { $0.hasHadLease && !world.isServing($0) }) {
             return .init(text: "\(process.node.name) has no lease", lacksLease: true)
         }
