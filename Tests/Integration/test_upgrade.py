@@ -215,7 +215,7 @@ class NewClusterTest(VersionTest):
         hello, gateway_lane, topology_worker = 1, 4, 255
 
         def reply(newest: int, worker: int) -> bytes:
-            # The layout is in docs/internals/formats.md.
+            # The comment of `Hello` in Frame.swift has the layout.
             fields = struct.pack("<HHQQQBBQB", newest, 13, 1, newest, 1, gateway_lane, worker, 0, 0)
             frame = bytes([hello, len(fields)]) + fields + b"\x01c"
             with socket.create_connection(node.cluster, PATIENCE_SECONDS) as link, link.makefile("rb") as replies:

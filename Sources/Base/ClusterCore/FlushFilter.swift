@@ -99,7 +99,7 @@ package final class FlushFilter: Hashable, Sendable {
 
     package func hash(into hasher: inout Hasher) { hasher.combine(patterns) }
 
-    // MARK: The encoding; docs/internals/formats.md has the layout
+    // MARK: The encoding
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         tenant = try reader.integer(UInt8.self) == 0 ? nil : try reader.integer(UInt32.self)
@@ -117,6 +117,8 @@ package final class FlushFilter: Hashable, Sendable {
         sessions = try SessionPrefixes(&reader)
     }
 
+    /// The layout is: has a tenant `u8`, [tenant `u32`], exceptions `u8`, prefixes `u8`, each of these after its length
+    /// `u8`, and the session prefixes.
     package func append(to buffer: inout ByteBuffer) {
         buffer.append(tenant == nil ? 0 : 1 as UInt8)
         if let tenant { buffer.appendInteger(tenant) }

@@ -38,6 +38,8 @@ package struct Outage: Hashable, Sendable {
         guard number < .max, endedUnixMilliseconds < 1 << 47 else { throw MalformedBytes() }
     }
 
+    /// The layout is the number `u32`, the end and the length in ms as `u64` (all ones if unknown), and then either 0
+    /// and the refused writes `u64`, or 1 and the sessions that its flush spares.
     func append(to buffer: inout ByteBuffer) {
         buffer.appendInteger(number)
         buffer.appendInteger(endedUnixMilliseconds)

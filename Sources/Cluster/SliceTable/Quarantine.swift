@@ -41,6 +41,7 @@ package struct Quarantine: Hashable, Sendable {
         self.state = state
     }
 
+    /// The layout is the id, and then cause, percentage, relapses and state, each a `u8`. A table ends with up to 12.
     func append(to buffer: inout ByteBuffer) {
         buffer.append(node)
         evidence.append(to: &buffer)

@@ -2,6 +2,9 @@ public import ClusterCore
 package import SliceTable
 
 /// An item on the wire, with everything that a replica needs.
+///
+///     version u64, CAS unique u64, expiry u32, client flags u32, bits u8 (0 tombstone, 1-2 frequency, 3-5 meta flags),
+///     key length u8, value length u32, key, value
 public struct WireItem {
     public var version: UInt64
     /// The CAS unique: any number, since clients may choose it; mostly the version of the last change of the value.
@@ -119,6 +122,9 @@ public struct CarriedOut: Hashable, Sendable {
 /// A stream is numbered from 1 without gaps, for each slice and each replica; entries travel over several connections and
 /// are applied in the order of their numbers. So a replica's content is a function of a prefix of its stream, whatever
 /// was lost, delayed or evicted in between.
+///
+///     fields: slice u16, stream u64, sequence u64, watermark (position u64, checksum u64), `CarriedOut`, `Requester`,
+///             kind u8 (bit 7: tentative)
 package struct EntryFrame {
     package enum Kind: UInt8, Sendable {
         /// A write's resulting item.
@@ -220,6 +226,8 @@ package struct EntryFrame {
 }
 
 /// What a replica has applied: every entry of a stream up to `sequence`.
+///
+///     fields: slice u16, stream u64, sequence u64, position * 2 + 1 as u64 (0 during a resync)
 public struct AcknowledgementFrame {
     public var slice: Int
     public var stream: UInt64

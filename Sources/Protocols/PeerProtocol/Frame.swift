@@ -128,6 +128,11 @@ public enum Frame {
 }
 
 /// The first frame of a connection. It identifies the sender and the connection's purpose.
+///
+///     fields:  newest version u16, oldest version u16, sender's id and generation, lane u8, worker u8, serial u64,
+///              [addressee's id and generation], is a call u8, [called id, caller's cluster endpoint as text],
+///              [call serial u64, is relayed u8]
+///     payload: cluster name as text
 package struct Hello: Hashable, Sendable {
     /// What a connection carries.
     package enum Lane: UInt8, Sendable {

@@ -3,6 +3,14 @@ public import ClusterCore
 /// A request that one node forwards to another: a coordinator to the slice's primary.
 ///
 /// `exptime` is sent as the client gave it, so that only the primary's clock converts it to an absolute time.
+///
+///     fields:  id u64, answerableTo u8, epoch u32, request id u64, age u32, verb u8, flags u32, exptime i64, unique u64,
+///              delta u64, key length u8, parameters; in a write, as many of these as it needs: abandonableAt u64,
+///              writer u32, sentAt u64, abandoned age u32
+///     payload: key, value
+///
+/// A `flush` with the flag 1 and no key spares the items of tenants. With the flag 2, its value begins with a
+/// `FlushFilter`.
 public struct RequestFrame {
     /// What the primary shall do. The values of stores and reads are those of the store's operations.
     public enum Verb: UInt8, Sendable, CaseIterable {

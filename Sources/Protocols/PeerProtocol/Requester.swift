@@ -21,6 +21,10 @@ package struct GatewayCaller: Hashable, Sendable {
 }
 
 /// A write's request, to which a replica may respond in the primary's place.
+///
+///     none:    0 u8
+///     member:  worker u8 (from 1), slot u16, tag u32, id u64
+///     gateway: 1 u8, 0xffff u16, its node id, hash of its key u64, worker u8, id u64
 package struct Requester: Hashable, Sendable {
     package enum Coordinator: Hashable, Sendable {
         /// Its slot in the cluster log's table, the `tag(of:)` its generation, and its worker, counted from 1.

@@ -59,6 +59,9 @@ public struct ReplyHead: Sendable {
 }
 
 /// A response to a `RequestFrame`. `value` points into the frame that it was read from.
+///
+///     fields:  id u64, status u8, number u64, CAS unique u64, flags u32, [`ItemFacts`]
+///     payload: value
 public struct ResponseFrame {
     public var id: UInt64
     public var head: ReplyHead

@@ -152,6 +152,8 @@ struct RecentWrites: ~Copyable {
 
     /// Encodes the list of a slice that this node has served until now. Times are sent as ages. A flush by prefix is passed on
     /// as a change of all keys.
+    ///
+    ///     age up to which the list is complete u32, count u16, for each write: low half of its hash u32, writer u32, age u32
     func append(_ local: LocalSlice, to buffer: inout ByteBuffer, now: UInt64) {
         let now = max(now, latest)
         var list: [Entry] = []
