@@ -310,7 +310,7 @@ let package = Package(
             "ClusterControlTests",
             [
                 "CacheNode", "ClusterControl", "ClusterCore", "ClusterLog", "HashRing", "Membership", "PeerProtocol",
-                "Raft", "Encryption",
+                "Raft", "Encryption", "SliceTable",
             ]
         ),
         tests("ClusterCoreTests", ["ClusterCore"]),

@@ -1,3 +1,4 @@
+import CacheNode
 import ClusterCore
 import Membership
 import Testing
@@ -37,5 +38,15 @@ import Testing
         requests.runDoctorCheck(peers, number: 1, ControlConfiguration(), now: .at(0))
         #expect(requests.checker?.members.map(\.record.name) == ["n3"])
         #expect(requests.nextDeadline < .distantFuture)
+    }
+
+    @Test func `the end of a rebalance pause is sent to connected members, and names the others`() {
+        var cluster = ClusterState.sample(members: 3)
+        cluster.peers.setControlLane(3, isUp: false, now: .at(1))
+        var requests = AdminRequests()
+        var call = ControlCall(now: .at(1))
+        let result = requests.resumeRebalancing(cluster, &call.turn)
+        let targets = call.turn.sends.map(\.target)
+        #expect(result.told == ["n1", "n2"] && result.unreachable == ["n3"] && targets == [.peer(PeerNumber(2))])
     }
 }

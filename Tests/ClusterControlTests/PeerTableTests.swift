@@ -78,4 +78,13 @@ import Testing
         }
         #expect(reported == [false, true, true, false])
     }
+
+    @Test func `a member that is down is reported, and then one that gossip no longer lists is retired`() {
+        let cluster = ClusterState.sample()
+        var (peers, down) = (PeerTable.sample(members: 3), MemberRecord.sample(3))
+        down.liveness = .down
+        let losses = peers.follow([.sample(1), down], cluster.membership, now: .at(1))
+        #expect(losses == [.init(peer: PeerNumber(3), isRetired: false), .init(peer: PeerNumber(2), isRetired: true)])
+        #expect(peers[2].isGone && !peers[3].isGone)
+    }
 }

@@ -4,30 +4,16 @@ import Testing
 @testable import ClusterControl
 
 @Suite struct ProfileTrackerTests {
-    private func settings(_ replicas: Int, fenceDelay: UInt64 = 600) -> ClusterSettings {
-        ClusterSettings(replicas: replicas, partition: .auto, fenceDelayMilliseconds: fenceDelay)
+    private func settings(_ replicas: Int) -> ClusterSettings {
+        ClusterSettings(replicas: replicas, partition: .auto, fenceDelayMilliseconds: 600)
     }
 
     private func tracker() -> ProfileTracker {
-        ProfileTracker(storedVersion: .oldest, settings: settings(1), retryMilliseconds: 100)
-    }
-
-    @Test func `differing settings are warned about once for each set of values`() {
-        var tracker = tracker()
-        let warnings = [1, 2, 2, 3, 1, 3].map { tracker.takeWarning(own: settings($0)) }
-        #expect(warnings.map { $0 != nil } == [false, true, false, true, false, true])
-        #expect(warnings[1]?.hasSuffix("values when all members have them") == true)
-    }
-
-    @Test func `the warning names both fence delays`() throws {
-        var tracker = tracker()
-        let warning = tracker.takeWarning(own: settings(1, fenceDelay: 2000))
-        let words = try #require(warning).split(separator: " ").filter { $0.hasPrefix("fence-delay") }
-        #expect(words == ["fence-delay=2000ms,", "fence-delay=600ms;"])
+        ProfileTracker(storedVersion: .oldest, settings: settings(1))
     }
 
     @Test func `a node with an old directory uses the formats of the oldest version`() {
-        let tracker = ProfileTracker(storedVersion: .second, settings: settings(1), retryMilliseconds: 100)
+        let tracker = ProfileTracker(storedVersion: .second, settings: settings(1))
         #expect(tracker.version == .oldest && tracker.storedVersion == .second)
     }
 
@@ -45,12 +31,5 @@ import Testing
         var tracker = tracker()
         let changes = [1, 2, 2].map { tracker.adopt(settings($0), now: Instant(nanoseconds: 0)) }
         #expect(changes == [false, true, false])
-    }
-
-    @Test func `a proposal is not repeated before the retry interval`() {
-        var tracker = tracker()
-        tracker.noteProposal(at: .at(10))
-        #expect(!tracker.mayPropose(at: .at(109)))
-        #expect(tracker.mayPropose(at: .at(110)))
     }
 }

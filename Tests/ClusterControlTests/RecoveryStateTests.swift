@@ -42,4 +42,13 @@ import Testing
         let adopted = [2, 1].map { state.adopt(UpgradeHold(serial: $0, version: 1)) }
         #expect(adopted == [true, false])
     }
+
+    @Test func `without a lease, the log may not recover while a remembered member is missing`() {
+        var memory = ClusterMemory()
+        memory.remember([.sample(2)]) { _ in true }
+        var (blank, former) = (RecoveryState(memory: ClusterMemory()), RecoveryState(memory: memory))
+        var call = ControlCall(now: .at(1))
+        let mayRecover = [blank.accountForMembers(.sample(), &call), former.accountForMembers(.sample(), &call)]
+        #expect(mayRecover == [true, false])
+    }
 }

@@ -53,4 +53,28 @@ import Testing
         link.note(summary)
         #expect(link.isSummaryCurrent)
     }
+
+    @Test func `a member's status is sent again only after a change, or after the shards have forgotten it`() {
+        var cluster = ClusterState.sample(members: 3)
+        var link = ReplicationLink()
+        var call = ControlCall(now: .at(0))
+        var counts: [Int] = []
+        for round in 0..<4 {
+            if round == 2 { cluster.peers.noteStopping(3) }
+            if round == 3 { link.forgetPeers() }
+            link.sendStatuses(cluster, &call)
+            counts.append(call.takeCommands().count)
+        }
+        #expect(counts == [2, 0, 1, 2])
+    }
+
+    @Test func `after a step back, the workers get no time until the shards have confirmed`() {
+        var link = ReplicationLink()
+        var call = ControlCall(now: .at(0))
+        link.follow(.steppedBack(milliseconds: 60_000), ClockSetting(origin: 0), &call)
+        _ = call.takeCommands()
+        link.follow(.publish, ClockSetting(origin: 0), &call)
+        let effects = call.effects
+        #expect(link.isClockHeld && effects.isEmpty)
+    }
 }

@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterCore
 import Membership
+import PeerProtocol
 import Testing
 
 @testable import ClusterControl
@@ -42,5 +43,18 @@ import Testing
         own.lifecycle = isJoining ? .joining : .up
         peers.update(PeerTable.ownIndex, record: own, now: .at(0))
         #expect(publish(&publisher, peers, at: 10).needsPrimaryResponses == isJoining)
+    }
+
+    @Test func `a topology is published once, and again when the disk tier has a size`() {
+        var cluster = ClusterState.sample()
+        var publisher = TopologyPublisher(cluster)
+        var versions: [UInt64] = []
+        for time: UInt64 in [10, 20, 30] {
+            if time == 30 { cluster.peers.note(diskTier: DiskTierReport(sizeBytes: 1 << 30)) }
+            var call = ControlCall(now: .at(time))
+            publisher.publishIfDue(cluster, isDeparting: false, &call)
+            versions.append(publisher.topology.version)
+        }
+        #expect(versions == [1, 1, 2])
     }
 }

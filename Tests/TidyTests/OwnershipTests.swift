@@ -7,10 +7,7 @@ import Testing
     /// The most lines that a type may have in its target; see `TypeSizes`.
     private static let linesMax = 1200
     /// The larger types may not grow. Give a topic a type of its own instead of raising a ceiling.
-    private static let ceilings = [
-        "ClusterControl.ControlPlane": 2900,
-        "CacheStore.Shard": 1800,
-    ]
+    private static let ceilings = ["CacheStore.Shard": 1800]
     /// A ceiling has to be lowered when its type is smaller by more than this.
     private static let slackMax = 100
 
@@ -59,7 +56,7 @@ import Testing
     @Test(arguments: [
         "Data/CacheNode", "Control/ClusterControl", "Node/NodeAdmin", "Node/NodeRuntime", "Node/Persistence",
         "Node/Restarts", "Node/Startup", "Node/henge", "Store/CacheStore", "Data/Bridge", "Node/BridgeRuntime",
-        "Cluster/ClusterLog", "Cluster/HashRing", "Cluster/Leases", "Cluster/Raft", "Cluster/SliceTable",
+        "Cluster/Membership", "Cluster/ClusterLog", "Cluster/HashRing", "Cluster/Leases", "Cluster/Raft", "Cluster/SliceTable",
     ])
     func `no type shares more than ten mutable properties with other files`(_ target: String) throws {
         let all = declarations(in: try SourceTree.swiftFiles("Sources/\(target)").flatMap(\.lines))

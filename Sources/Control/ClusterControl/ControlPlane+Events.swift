@@ -8,7 +8,7 @@ import SliceTable
 // Network events that the shell delivers.
 
 extension ControlPlane {
-    /// Gossip; `isStreamed`: over TCP. `ageNanoseconds`: how long it had lain in the socket.
+    /// Takes gossip, which came over TCP if `isStreamed`, and has waited in the socket for `ageNanoseconds`.
     package mutating func receive(
         datagram: UnsafeRawBufferPointer,
         from endpoint: Endpoint,
@@ -16,15 +16,9 @@ extension ControlPlane {
         ageNanoseconds: UInt64 = 0,
         _ call: inout ControlCall
     ) {
+        let age = ageNanoseconds
         withMembership(&call) {
-            $0.receive(
-                datagram,
-                from: endpoint,
-                isStreamed: isStreamed,
-                ageNanoseconds: ageNanoseconds,
-                now: $1,
-                effects: &$2
-            )
+            $0.receive(datagram, from: endpoint, isStreamed: isStreamed, ageNanoseconds: age, now: $1, effects: &$2)
         }
     }
 
@@ -35,9 +29,20 @@ extension ControlPlane {
     /// The bytes that begin a membership exchange over TCP.
     package func exchangeRequest(now: Instant) -> [UInt8] { membership.exchangeRequest(now: now) }
 
-    /// The other side's part of a membership exchange; returns the answer, empty where none is due.
+    /// Takes the other side's part of a membership exchange. Returns the answer, which is empty if none is due.
     package mutating func exchange(with bytes: UnsafeRawBufferPointer, _ call: inout ControlCall) -> [UInt8] {
         withMembership(&call) { $0.exchange(with: bytes, now: $1, effects: &$2) }
+    }
+
+    /// The number of the member that opened a connection; `.none` if the connection is to be closed.
+    package mutating func admit(_ hello: Hello, _ call: inout ControlCall) -> PeerNumber {
+        guard let number = peers.number(ofCaller: hello) else {
+            withMembership(&call) { $0.noteUnknownCaller(hello, now: $1, effects: &$2) }
+            return .none
+        }
+        guard number != PeerTable.ownNumber else { return .none }
+        cluster.peers.noteSupported(hello.supportedVersion, by: number)
+        return hello.supportedVersion >= clusterVersion ? number : .none
     }
 
     /// An outgoing connection to a member has come up or gone down.
@@ -51,33 +56,24 @@ extension ControlPlane {
         guard let index = peers.index(ofOther: peer) else { return }
         tickSoon(call.now.instant, concernsMembers: false)
         let wasReachable = peers.isReachable(index)
-        let isDirect = !peers.isRelayed(index) || !configuration.rules.ignoresClosedRelays
         switch lane {
         case .control:
-            peers.setControlLane(index, isUp: isUp, now: call.now.instant)
-            if !isUp, isDirect {
-                localLog.log.noteDisconnection(of: peers[index].nodeGeneration.node, now: call.now.instant)
-            }
-        case .data: peers.setDataLane(index, worker: worker, isUp: isUp)
+            cluster.setControlLane(index, isUp: isUp, now: call.now.instant)
+            health.noteConnectionChange(with: peers[index].nodeGeneration.node, now: call.now.instant)
+        case .data: cluster.peers.setDataLane(index, worker: worker, isUp: isUp)
         case .exchange, .gossip, .gateway, .relay, .probe: return
         }
         let isReachable = peers.isReachable(index)
         // Update the shards before the streams end, so that they do not reopen them on the broken connection.
-        tellShards(of: index, &call)
-        if wasReachable, !isReachable { interrupt(index, &call) }
-        if wasReachable != isReachable, isReachable || isDirect, let id = peers[index].record?.id {
-            withMembership(&call) {
-                if isReachable {
-                    $0.reportReachable(id, now: $1, effects: &$2)
-                } else {
-                    $0.reportUnreachable(id, now: $1, effects: &$2)
-                }
-            }
+        replication.sendStatus(of: index, cluster, &call)
+        if wasReachable, !isReachable { call.send(.interrupt(peer)) }
+        if wasReachable != isReachable, isReachable || cluster.isDirect(index), let id = peers[index].record?.id {
+            withMembership(&call) { $0.report(id, isReachable: isReachable, now: $1, effects: &$2) }
         }
         if lane == .control, isUp {
-            localLog.log.noteConnection(now: call.now.instant)
-            tellReport(to: index, &call.turn)
-            sendKeys(to: index, &call.turn)
+            cluster.localLog.log.noteConnection(now: call.now.instant)
+            peers.sendReport(to: index, &call.turn)
+            keys.send(to: index, cluster.peers, &call.turn)
             if lifecycle.isDeparting { call.turn.send(.stopping, to: peer) }
         }
     }
@@ -86,14 +82,10 @@ extension ControlPlane {
     ///
     /// In between, the peer's notice that it has left a stream may have been lost.
     package mutating func interruption(from peer: PeerNumber, _ call: inout ControlCall) {
-        if let index = peers.index(ofOther: peer) { interrupt(index, &call) }
+        if peers.index(ofOther: peer) != nil { call.send(.interrupt(peer)) }
     }
 
-    private mutating func interrupt(_ index: Int, _ call: inout ControlCall) {
-        call.send(.interrupt(PeerNumber(UInt32(index))))
-    }
-
-    /// A control frame from a member; `link` is the connection that it came on, where the shell can answer on it.
+    /// Takes a member's control frame. `link` is the connection that it came on, if the shell can answer on that.
     package mutating func receive(
         _ message: ControlMessage,
         from peer: PeerNumber,
@@ -104,42 +96,41 @@ extension ControlPlane {
         guard !peers[index].isGone, peers[index].supported ?? clusterVersion >= clusterVersion else { return }
         switch message {
         case .report(let report):
-            let isNews =
-                peers[index].report.readsReplicas != report.readsReplicas
-                || peers[index].report.diskTier?.sizeBytes != report.diskTier?.sizeBytes
+            let isNews = peers.changesTopology(report, of: index)
             if peers[index].report.hasDiskFailed != report.hasDiskFailed { tickSoon(call.now.instant) }
-            peers.note(report, of: index)
-            adopt(report.hold, &call)
+            cluster.peers.note(report, of: index)
+            recovery.adopt(report.hold, &call)
             drains.hear(report, from: peers[index].name)
-            noteDrains(&call)
+            events.note(drains.takeEvents(), cluster, &call)
             guard isNews else { return }
-            tellShards(of: index, &call)
+            replication.sendStatus(of: index, cluster, &call)
             publisher.invalidate()
         case .log(let bytes, let stamp): receiveLog(bytes, stamp: stamp, from: index, &call)
         case .stopping:
-            peers.noteStopping(index)
+            cluster.peers.noteStopping(index)
             publisher.invalidate()
             tickSoon(call.now.instant)
-            tellShards(of: index, &call)
+            replication.sendStatus(of: index, cluster, &call)
         case .order(let id, let order, let by):
             let outcome = carryOut(order, by: by, &call)
             call.turn.send(.orderReply(id: id, refusal: outcome.replyText), to: peer)
-        case .orderReply(let id, let refusal):
-            requests.receive(id, OrderOutcome(replyText: refusal))
-        case .healthProbe(let probe): receive(probe, from: peer, link: link, &call)
-        case .health(let report):
-            let sender = peers[index].nodeGeneration.node
-            peers.health.board.note(report, from: sender, now: call.now.instant)
-        case .outageQuery(let askedAt):
-            call.turn.send(.outageAnswer(recovery.review.answer(askedAt: askedAt, reviewView)), to: peer)
-        case .outageAnswer(let answer):
-            recovery.review.receive(answer, from: peers[index].nodeGeneration.node, reviewView)
-        case .keyRing(let ring): receive(ring, from: peer, &call)
+        case .orderReply(let id, let refusal): requests.receive(id, OrderOutcome(replyText: refusal))
+        case .healthProbe(let probe):
+            health.receive(probe, from: peer, link: link, runningTime: ticks.pauses.runningTime, cluster, &call)
+        case .health(let report): health.note(report, from: peers[index].nodeGeneration.node, now: call.now.instant)
+        case .outageQuery(let askedAt): call.turn.send(.outageAnswer(recovery.answer(askedAt, cluster)), to: peer)
+        case .outageAnswer(let answer): recovery.receive(answer, from: peers[index].nodeGeneration.node, cluster)
+        case .keyRing(let ring): keys.receive(ring, from: peer, cluster.peers, &call)
         case .doctorCheck(let number, let round):
-            answerDoctorCheck(number, round, from: peer, link: link, &call)
-        case .doctorReply(let reply): requests.receive(reply, from: peer, clock.wall)
-        case .readRequest(let request): receive(request, from: index, &call)
-        case .readPermit(let permit): receive(permit, from: index, &call)
+            let reply = ControlMessage.doctorReply(DoctorReply(number: number, round: round, to: peer, cluster))
+            tryDatagrams(to: peers[index].nodeGeneration.node, number: number, &call)
+            // Reply on the incoming connection, because this node's outgoing one may be broken.
+            call.turn.send(to: link.map { .link($0) } ?? .peer(peer)) { reply.append(to: &$0) }
+        case .doctorReply(let reply): requests.receive(reply, from: peer, cluster.clock.wall)
+        case .readRequest(let request): ReadRouting.receive(request, from: index, cluster, &call)
+        case .readPermit(let permit):
+            if recovery.review.withholdsService(now: call.now.instant) { break }
+            ReadRouting.receive(permit, from: index, cluster, &call)
         case .question(let id, let target): call.effects.append(.question(id: id, target: target, from: peer))
         case .answer(let id, let answer): requests.receive(id, answer, from: peer)
         }

@@ -1,5 +1,8 @@
+import CacheNode
 import ClusterCore
 package import Encryption
+import Membership
+import PeerProtocol
 
 // The key ring of the cluster, as this node has it.
 //
@@ -116,5 +119,50 @@ struct KeyExchange: Sendable {
         guard self.ring != ring else { return false }
         self.ring = ring
         return true
+    }
+
+    // MARK: - Members
+
+    /// The keys and who has them; nil if the cluster has none.
+    func view(_ peers: PeerTable) -> KeyRingView? {
+        guard let ring else { return nil }
+        var members: [KeyRingView.Member] = []
+        for index in peers.indices where index > 0 && !peers[index].isGone {
+            guard let record = peers[index].record, !record.isTombstone else { continue }
+            let isOwn = index == PeerTable.ownIndex
+            members.append(
+                KeyRingView.Member(
+                    name: record.name,
+                    isLiving: isOwn || record.isLiving,
+                    keys: isOwn ? ring.ids : keys(of: PeerNumber(UInt32(index)))
+                )
+            )
+        }
+        members.sort { $0.name < $1.name }
+        return KeyRingView(keys: ring.ids, members: members)
+    }
+
+    /// Applies an operator's change on this node, from which it spreads to the others.
+    mutating func change(_ change: KeyRingChange, _ peers: PeerTable, _ call: inout ControlCall) -> OrderOutcome {
+        guard let view = view(peers) else { return .refused(.noClusterKey) }
+        do throws(AdminRefusal) {
+            if let ring = try self.change(change, view) { call.effects.append(.storeKeys(ring)) }
+            return .accepted
+        } catch {
+            return .refused(error)
+        }
+    }
+
+    /// Takes a member's ring, and answers if this node's ring has more.
+    mutating func receive(_ ring: KeyRing, from peer: PeerNumber, _ peers: PeerTable, _ call: inout ControlCall) {
+        let (toStore, knowsMore) = receive(ring, from: peer)
+        if let toStore { call.effects.append(.storeKeys(toStore)) }
+        if knowsMore { send(to: Int(peer.value), peers, &call.turn) }
+    }
+
+    /// Sends this node's keys to a member.
+    func send(to index: Int, _ peers: PeerTable, _ turn: inout Turn) {
+        guard let ring, peers[index].isControlConnected, !peers[index].isGone else { return }
+        turn.send(.keyRing(ring), to: PeerNumber(UInt32(index)))
     }
 }

@@ -1,6 +1,10 @@
 import CacheNode
 import CacheStore
 import ClusterCore
+import ClusterLog
+import Membership
+import PeerProtocol
+import SliceTable
 
 /// What the control plane knows of the replication plane, which carries out its commands on another thread.
 ///
@@ -110,5 +114,89 @@ struct ReplicationLink: Sendable {
         guard clockNumber == number else { return false }
         clockNumber = nil
         return true
+    }
+
+    // MARK: - Commands
+
+    /// Sends the settings that have changed.
+    mutating func sendSettings(_ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        let rate = cluster.configuration.changeable.rebalanceBytesPerSecond
+        if noteRate(rate) { call.send(.rebalanceRate(bytesPerSecond: rate)) }
+        sendItemRules(cluster, &call)
+        let confirms = cluster.hasThreeVoters && cluster.configuration.rules.sickPrimariesKeepReplicas
+        if note(confirmsRemovals: confirms) { call.send(.removalsNeedConfirmation(confirms)) }
+        let mode = cluster.compression
+        if note(compression: mode) { call.send(.compression(mode)) }
+    }
+
+    mutating func sendItemRules(_ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        let rules = cluster.itemRules
+        if note(rules) { call.send(.itemRules(rules)) }
+    }
+
+    mutating func sendClockLead(_ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        if note(isClockAhead: cluster.clock.isAhead) { call.send(.clockAhead(cluster.clock.isAhead)) }
+    }
+
+    /// - Parameter slices: those that have changed, in order; nil for all.
+    mutating func sendTable(slices: [Int]?, _ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        // Until a return from another branch has ended this generation, the table may name it as a primary. The shards have
+        // discarded their items, and would resync the replicas to nothing. They get the table with the next generation.
+        if cluster.log.arrival?.emptied != nil, cluster.log.table.slot(of: cluster.peers.own.nodeGeneration) != nil {
+            return
+        }
+        call.send(.table(cluster.log.table, slices: slices, logNumber: cluster.localLog.runningNumber))
+        noteTableSent()
+    }
+
+    mutating func sendStatuses(_ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        for index in cluster.peers.others { sendStatus(of: index, cluster, &call) }
+    }
+
+    /// Sends a member's status unless the shards have it.
+    mutating func sendStatus(of index: Int, _ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        guard index > 1, !cluster.peers[index].isGone, cluster.peers[index].record != nil else { return }
+        let nodeGeneration = cluster.peers[index].nodeGeneration
+        let status = ReplicationCommand.Peer(
+            number: PeerNumber(UInt32(index)),
+            nodeGeneration: nodeGeneration,
+            slot: cluster.log.table.slot(of: nodeGeneration),
+            isReachable: cluster.peers.isReachable(index) && cluster.peers[index].downSince == nil,
+            isStopping: cluster.peers[index].isStopping,
+            readsReplicas: cluster.peers[index].report.readsReplicas,
+            isQuarantined: cluster.peers.isQuarantined(index)
+        )
+        if note(status) { call.send(.peer(status)) }
+    }
+
+    /// Passes a change of the cluster time on. After `.voidLease`, the caller cuts the lease short.
+    mutating func follow(_ action: ClusterClock.Action, _ setting: ClockSetting, _ call: inout ControlCall) {
+        switch action {
+        case .none: break
+        case .publish: if !isClockHeld { call.effects.append(.adjustClock(setting)) }
+        case .voidLease:
+            // Workers must have the setting before the lease is cut short, or they close their connections. They use no
+            // read permit until the next lease, which waits for this command.
+            call.send(.voidReadPermits(at: call.now.instant))
+            call.effects.append(.adjustClock(setting))
+        case .steppedBack(let milliseconds):
+            // Expired items would return and the others would outlive their time to live. Workers keep the old time until
+            // these are gone.
+            call.send(.moveFlushDeadlines(backByMilliseconds: milliseconds))
+            call.send(.discardItems(expiringFrom: 1))
+            call.send(.confirm(holdClock()))
+        }
+    }
+
+    /// Makes the shards discard everything, because this node leaves a forked log.
+    ///
+    /// - Parameter writtenAfter: the log index after which they first list the slices that they have written.
+    func discardAll(writtenAfter: UInt64?, logNumber: Int, _ call: inout ControlCall) {
+        // This comes first, so that nothing is written after the list is made.
+        call.send(.forgetSlices)
+        if let writtenAfter {
+            call.send(.ask(.written(after: writtenAfter, weighedAgainst: nil), logNumber: logNumber))
+        }
+        call.send(.forgetWrites)
     }
 }

@@ -473,6 +473,7 @@ package final class World {
         }
         guard process.isAlive else { return }
         if thread.role != .control, process.gateway == nil { verifyShards(of: process) }
+        if thread.role == .control, process.gateway == nil { verifyControl(of: process) }
         if thread.role != .control { process.disk?.submitReads(of: thread, process) }
         flush(process, thread)
         schedule(process, thread)

@@ -1,4 +1,6 @@
+import CacheNode
 import ClusterCore
+import Encryption
 import Membership
 import PeerProtocol
 
@@ -47,8 +49,35 @@ struct AdminRequests: Sendable {
         return (id, true)
     }
 
-    /// The id of an order whose reply is ignored.
-    mutating func untrackedOrder() -> UInt64 { orders.number() }
+    /// Sends an order to another member, and returns its id.
+    mutating func send(
+        _ order: NodeOrder,
+        by caller: String,
+        to peer: PeerNumber,
+        _ peers: PeerTable,
+        _ turn: inout Turn
+    ) -> UInt64 {
+        let (id, isSent) = self.order(peer, peers: peers, now: turn.context.now.instant)
+        if isSent { turn.send(.order(id: id, order, by: caller), to: peer) }
+        return id
+    }
+
+    /// Orders all live members to end their rebalance pause. Their replies are ignored.
+    mutating func resumeRebalancing(_ cluster: borrowing ClusterState, _ turn: inout Turn) -> RebalanceResumption {
+        var release = RebalanceResumption(told: [cluster.membership.ownRecord.name])
+        for index in cluster.peers.others where !cluster.peers[index].isGone {
+            guard let record = cluster.peers[index].record, record.isLiving else { continue }
+            if cluster.peers[index].isControlConnected {
+                turn.send(.order(id: orders.number(), .resumeRebalancing), to: PeerNumber(UInt32(index)))
+                release.told.append(record.name)
+            } else {
+                release.unreachable.append(record.name)
+            }
+        }
+        release.told.sort()
+        release.unreachable.sort()
+        return release
+    }
 
     mutating func receive(_ id: UInt64, _ outcome: OrderOutcome) { orders.receive(id, outcome) }
 
@@ -60,6 +89,13 @@ struct AdminRequests: Sendable {
     mutating func ask(_ number: PeerNumber, peers: PeerTable, now: Instant) -> Submission {
         let isAskable = peers[number].isControlConnected
         return (questions.ask(isAskable ? number : nil, now: now), isAskable)
+    }
+
+    /// Sends a question to another member, and returns its id.
+    mutating func send(question target: String, to peer: PeerNumber, _ peers: PeerTable, _ turn: inout Turn) -> UInt64 {
+        let (id, isSent) = ask(peer, peers: peers, now: turn.context.now.instant)
+        if isSent { turn.send(.question(id: id, target: target), to: peer) }
+        return id
     }
 
     mutating func receive(_ id: UInt64, _ answer: PeerAnswer, from peer: PeerNumber) {
@@ -92,13 +128,44 @@ struct AdminRequests: Sendable {
     }
 
     /// The next round and the members to ask in it; nil if the doctor check is over.
-    mutating func advanceDoctorCheck(_ sights: [DoctorChecker.Sight], now: Instant) -> (UInt8, [CheckedMember])? {
-        guard let (round, asked) = checker?.advance(sights, now: now) else { return nil }
+    mutating func advanceDoctorCheck(_ cluster: borrowing ClusterState, now: Instant) -> (UInt8, [CheckedMember])? {
+        guard let checker else { return nil }
+        let sights = checker.members.map { member in
+            let shown = cluster.membership.udpCheckResult(with: member.record.id, number: checker.number)
+            return DoctorChecker.Sight(
+                isConnected: cluster.peers.isReachable(Int(member.number.value)),
+                isHeardByDatagram: shown.isHeard,
+                hasHeardDatagram: shown.isAnswered
+            )
+        }
+        guard let (round, asked) = self.checker?.advance(sights, now: now) else { return nil }
         return (round, asked)
     }
 
-    mutating func finishDoctorCheck(_ result: DoctorCheck) {
-        checker = nil
+    mutating func finishDoctorCheck(_ cluster: borrowing ClusterState, _ keys: KeyExchange, isUpgrading: Bool, now: Now)
+    {
+        guard let checker else { return }
+        var result = DoctorCheck(
+            own: cluster.membership.ownRecord,
+            settings: cluster.configuration.changeable.commonSettings,
+            allSettings: cluster.configuration.changeable.all,
+            furtherCompared: cluster.configuration.changeable.furtherCompared,
+            usesDatagrams: cluster.configuration.usesDatagrams,
+            members: checker.members,
+            seeds: cluster.membership.seedContacts,
+            clockDistanceMax: cluster.configuration.clockDistanceMaxMilliseconds,
+            waitedMilliseconds: checker.waitedMilliseconds(now.instant)
+        )
+        result.isUpgrading = isUpgrading
+        if case .seeking(let seeking) = cluster.membership.phase { result.seeking = seeking }
+        for place in result.members.indices {
+            let number = result.members[place].number
+            if let record = cluster.peers[number].record { result.members[place].record = record }
+            if let ring = keys.ring {
+                result.members[place].hasKeyInUse = keys.keys(of: number)?.contains(ring.active)
+            }
+        }
+        self.checker = nil
         finishedDoctorCheck = result
     }
 

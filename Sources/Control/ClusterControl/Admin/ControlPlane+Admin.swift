@@ -1,10 +1,12 @@
 import CacheNode
 package import ClusterCore
 import ClusterLog
+package import Encryption
 import Membership
 package import PeerProtocol
 
-// Admin requests: orders and questions for this node or another, forget, force bootstrap, and the end of a rebalance pause.
+// Admin requests: orders and questions for this node or another, forget, force bootstrap, the end of a rebalance pause, doctor
+// checks, and changes of the cluster keys.
 
 /// The members that were notified of the end of a rebalance pause.
 package struct RebalanceResumption: Hashable, Sendable {
@@ -31,7 +33,7 @@ extension ControlPlane {
         case .drainByForce: return startDrain(isForced: true, by: caller, &call)
         case .undrain: return cancelDrain(&call)
         case .resumeRebalancing:
-            if let event = ring.rebalancePause.release() { note(event, &call) }
+            if let event = cluster.ring.rebalancePause.release() { events.note(event, cluster, &call) }
             refreshRing(&call)
             return .accepted
         }
@@ -49,23 +51,19 @@ extension ControlPlane {
             let outcome = carryOut(order, by: caller, &call)
             return requests.record(outcome)
         }
-        if order == .drain || order == .drainByForce, let refusal = drainRefusal(of: index, now: call.now.instant) {
+        if order == .drain || order == .drainByForce,
+            let refusal = health.drainRefusal(of: index, cluster, now: call.now.instant)
+        {
             return requests.record(.refused(refusal))
         }
-        let peer = PeerNumber(UInt32(index))
-        let (id, isSent) = requests.order(peer, peers: peers, now: call.now.instant)
-        if isSent { call.turn.send(.order(id: id, order, by: caller), to: peer) }
-        return id
+        return requests.send(order, by: caller, to: PeerNumber(UInt32(index)), cluster.peers, &call.turn)
     }
 
     /// Sends a read-only admin request to another member. `takeAnswers` has the reply under the returned id, or nil if
     /// the member does not respond.
     package mutating func ask(node name: String, _ target: String, _ call: inout ControlCall) -> UInt64? {
         guard let index = peers.member(called: name) else { return nil }
-        let peer = PeerNumber(UInt32(index))
-        let (id, isSent) = requests.ask(peer, peers: peers, now: call.now.instant)
-        if isSent { call.turn.send(.question(id: id, target: target), to: peer) }
-        return id
+        return requests.send(question: target, to: PeerNumber(UInt32(index)), cluster.peers, &call.turn)
     }
 
     /// Sends the reply to another member's read-only admin request.
@@ -80,8 +78,6 @@ extension ControlPlane {
     /// The results of orders that have completed since the last call.
     package mutating func takeOrderResults() -> [(id: UInt64, outcome: OrderOutcome)] { requests.takeOrderResults() }
 
-    // MARK: - Permanent failures
-
     /// Removes a down member at an operator's request, and notifies all members. It no longer counts towards a
     /// majority, and items that only it had are lost. A process still running in that generation stops when it finds
     /// out; a new generation joins like a new node.
@@ -95,18 +91,7 @@ extension ControlPlane {
 
     /// What `forget` would answer.
     package func outcomeOfForgetting(_ name: String, now: Now) -> OrderOutcome {
-        guard membership.isJoined else {
-            return .refused(.notInCluster)
-        }
-        guard let index = peers.member(called: name), let record = peers[index].record else { return .unknownNode }
-        if index == PeerTable.ownIndex {
-            return .refused(.forgetSelf(name: record.name))
-        }
-        guard leaseUntil > now.instant else {
-            return .refused(.forgetWithoutQuorum(ownName: membership.ownRecord.name))
-        }
-        guard record.isLiving else { return .accepted }
-        return .refused(drainRefusal(of: index, now: now.instant) ?? .forgetLiving(name: record.name, record.liveness))
+        AdminChecks.outcomeOfForgetting(name, cluster, health, now: now)
     }
 
     /// Force bootstrap: forms a cluster with the seeds that answer, if any. This causes a split brain if a cluster is
@@ -124,43 +109,56 @@ extension ControlPlane {
     }
 
     /// What `form` would answer.
-    package func outcomeOfForming(now: Now) -> OrderOutcome {
-        switch membership.phase {
-        case .joined:
-            if let text = log.unreadable { return .refused(.logUnreadable(text)) }
-            if let member = log.membersWithQuorum(now: now.instant).first {
-                return .refused(.clusterReachable(member: name(of: member), ownName: membership.ownRecord.name))
-            }
-            let isStarting = log.appliedIndex == 0 && !log.isSurveying(now.instant)
-            guard leaseUntil <= now.instant, !isStarting, !localLog.isBeingReplaced else {
-                return .refused(.alreadyInCluster(ownName: membership.ownRecord.name))
-            }
-            return .accepted
-        case .ended: return .refused(.bootstrapWhileStopping)
-        case .seeking: break
-        }
-        guard membership.mayFormWithoutMajority(now: now.instant) else {
-            return .refused(.clusterReachable(member: nil, ownName: membership.ownRecord.name))
-        }
-        return .accepted
-    }
+    package func outcomeOfForming(now: Now) -> OrderOutcome { AdminChecks.outcomeOfForming(cluster, now: now) }
 
     /// Ends the rebalance pause for an operator. Each node pauses independently, so all are notified.
     package mutating func resumeRebalancing(_ call: inout ControlCall) -> RebalanceResumption {
-        var release = RebalanceResumption(told: [membership.ownRecord.name])
         _ = carryOut(.resumeRebalancing, &call)
-        for index in peers.others where !peers[index].isGone {
-            guard let record = peers[index].record, record.isLiving else { continue }
-            if peers[index].isControlConnected {
-                call.turn.send(.order(id: requests.untrackedOrder(), .resumeRebalancing), to: PeerNumber(UInt32(index)))
-                release.told.append(record.name)
-            } else {
-                release.unreachable.append(record.name)
-            }
-        }
-        release.told.sort()
-        release.unreachable.sort()
-        return release
+        return requests.resumeRebalancing(cluster, &call.turn)
     }
 
+    /// Begins a doctor check of all members. If one is already running, both callers share its result.
+    package mutating func runDoctorCheck(_ call: inout ControlCall) {
+        guard requests.checker == nil else { return }
+        let number = drawRandom()
+        requests.runDoctorCheck(peers, number: number, configuration, now: call.now.instant)
+        advanceDoctorCheck(&call)
+    }
+
+    /// Returns the result of a finished doctor check once.
+    package mutating func takeDoctorCheck() -> DoctorCheck? { requests.takeDoctorCheck() }
+
+    /// Ends the doctor check if it is complete or has timed out; otherwise starts another round.
+    mutating func advanceDoctorCheck(_ call: inout ControlCall) {
+        guard let number = requests.checker?.number else { return }
+        guard let (round, asked) = requests.advanceDoctorCheck(cluster, now: call.now.instant) else {
+            let isUpgrading = upgradeView(now: call.now.instant).isPending
+            return requests.finishDoctorCheck(cluster, keys, isUpgrading: isUpgrading, now: call.now)
+        }
+        for member in asked {
+            tryDatagrams(to: member.record.id, number: number, &call)
+            call.turn.send(.doctorCheck(number: number, round: round), to: member.number)
+        }
+    }
+
+    mutating func tryDatagrams(to node: NodeID, number: UInt64, _ call: inout ControlCall) {
+        guard configuration.usesDatagrams else { return }
+        withMembership(&call) { $0.tryDatagrams(to: node, number: number, now: $1, effects: &$2) }
+    }
+
+    /// Gives the node its keys, before it runs.
+    package mutating func begin(with ring: KeyRing) { keys.begin(with: ring) }
+
+    /// Applies an operator's change on this node, from which it spreads to the others.
+    package mutating func change(_ change: KeyRingChange, _ call: inout ControlCall) -> OrderOutcome {
+        keys.change(change, cluster.peers, &call)
+    }
+
+    /// Called once the key ring is on disk. This node then uses it and sends it to the others.
+    package mutating func stored(_ ring: KeyRing, _ call: inout ControlCall) {
+        guard keys.stored(ring) else { return }
+        call.effects.append(.useKeys(ring))
+        events.note(.keysChanged(ids: ring.ids.map(\.description).joined(separator: " ")), cluster, &call)
+        for index in peers.others { keys.send(to: index, cluster.peers, &call.turn) }
+    }
 }

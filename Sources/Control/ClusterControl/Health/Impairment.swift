@@ -66,9 +66,3 @@ package struct Impairment: Hashable, Sendable {
         }
     }
 }
-
-extension ControlPlane {
-    func impairments(now: Instant) -> [Impairment] {
-        sickMembers(now: now).map { Impairment($0) } + Impairment.relayed(relayedLinks, gateways: relayedGateways)
-    }
-}

@@ -6,7 +6,7 @@ import PeerProtocol
 import Raft
 import SliceTable
 
-// Feeds `NodeLifecycle` and carries out its actions.
+// Feeds `NodeLifecycle` and carries out its actions: starts, stops, drains and hot restarts.
 
 /// What the shell has to do at once after a stop signal, before it delivers the call's effects.
 package enum StopSignalAction: Hashable, Sendable {
@@ -21,16 +21,15 @@ package enum StopSignalAction: Hashable, Sendable {
 }
 
 extension ControlPlane {
-    // MARK: - Events from the shell
-
     /// Makes the node ready if it can serve clients. Returns true once.
     package mutating func becomeReady(now: Now) -> Bool {
-        lifecycle.isStarting && mayOpen(now: now) && lifecycle.becomeReady()
+        lifecycle.isStarting && lifecycle.mayOpen(cluster, publisher, now: now.instant) && lifecycle.becomeReady()
     }
 
     /// What to do with the client listeners. Call it after `becomeReady`.
     package mutating func advancePort(now: Now) -> ClientPort.Action? {
         if lifecycle.acceptsClients { return nil }
+        let canForward = NodeLifecycle.canForward(cluster, publisher, recovery)
         return lifecycle.advancePort(to: now.instant, canForward: canForward)
     }
 
@@ -58,12 +57,7 @@ extension ControlPlane {
 
     /// Begins an orderly end: slices go to in-sync replicas, and replicas are made of those that have none.
     package mutating func stop(_ call: inout ControlCall) {
-        let action = lifecycle.stop(
-            now: call.now.instant,
-            delayMilliseconds: configuration.changeable.stopDelayMilliseconds,
-            savesStore: configuration.changeable.savesOnStop
-        )
-        carryOut(action, &call)
+        carryOut(lifecycle.stop(cluster.configuration.changeable, now: call.now.instant), &call)
     }
 
     /// No client is connected any more.
@@ -71,36 +65,26 @@ extension ControlPlane {
         carryOut(lifecycle.clientsClosed(now: call.now.instant), &call)
     }
 
-    // MARK: - Time
-
     mutating func advanceLifecycle(_ call: inout ControlCall) {
         if !lifecycle.isStopping {
-            if membership.ownRecord.lifecycle == .joining { advanceJoining(&call) }
-            if !lifecycle.hadReplicas { awaitReplicas(call.now) }
-            if drains.isRunning { advanceDrain(&call) }
+            if membership.ownRecord.lifecycle == .joining, lifecycle.hasJoined(cluster, now: call.now.instant) {
+                withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
+                call.effects.append(.log(.up))
+            }
+            if !lifecycle.hadReplicas {
+                let (summary, hasFormed) = (replication.summary, recovery.hasFormed)
+                lifecycle.awaitReplicas(cluster, publisher, summary, hasFormed: hasFormed, now: call.now.instant)
+            }
+            if drains.isRunning, drains.advance(cluster, replication, &call) {
+                announceDrain(.drained, &call)
+                carryOut(lifecycle.drainFinished(now: call.now.instant), &call)
+            }
             guard lifecycle.isAnnouncing else { return }
         }
-        var primaryCount = 0
-        var progress = NodeLifecycle.Progress(
-            hasGenerationEnded: log.table.hasEnded(peers.own.nodeGeneration),
-            isLogWriting: log.isWriting,
-            leadsOthers: log.leader == log.id && log.appliedVoters.all != [log.id]
-        )
-        if lifecycle.isHandingOff, lifecycle.isDeparting {
-            primaryCount = log.table.primaryCount(by: peers.own.nodeGeneration)
-            let keepsVote = log.hasVoteToPassOn || (!lifecycle.isRestarting && log.awaitsLastVoter)
-            progress.isHandoffDone = (primaryCount == 0 && !keepsVote) || !peers.isAnyoneLeft
-            progress.canOnlyForward = primaryCount == 0 && peers.isAnyoneLeft
-            if lifecycle.keepsLastCopies, !progress.isHandoffDone, !log.hasVoteToPassOn {
-                let awaitsStopping = lifecycle.awaitsStoppingReplicas(now: call.now.instant)
-                progress.hasOnlyLastCopies = copies.servesOnlyLastCopies(awaitsStopping: awaitsStopping)
-            }
-        } else if lifecycle.isHandingOff {
-            progress.isHandoffDone = !progress.leadsOthers && !log.isWriting
-        }
-        if replication.summary.hasLocalReads { progress.isHandoffDone = false }
+        let progress = lifecycle.progress(cluster, replication.summary, now: call.now.instant)
         guard let action = lifecycle.advance(to: call.now.instant, progress) else { return }
-        if primaryCount > 0, lifecycle.isDeparting { call.effects.append(.log(.leftBehind(slices: primaryCount))) }
+        let left = progress.primaryCount
+        if left > 0, lifecycle.isDeparting { call.effects.append(.log(.leftBehind(slices: left))) }
         carryOut(action, &call)
     }
 
@@ -109,15 +93,13 @@ extension ControlPlane {
         case nil: break
         case .handOff:
             call.effects.append(.log(.handingOver(slices: replication.summary.census.primaries)))
-            for index in peers.others where peers[index].isControlConnected && !peers[index].isGone {
-                call.turn.send(.stopping, to: PeerNumber(UInt32(index)))
-            }
+            peers.announceStop(&call.turn)
             call.send(.stop)
             tickSoon(call.now.instant)
             advanceLifecycle(&call)
         case .handOffLead:
             call.send(.endLocalReads)
-            localLog.log.compactSoon()
+            cluster.localLog.log.compactSoon()
             withLog(&call) { $0.handOffLead(now: $1, effects: &$2) }
             tickSoon(call.now.instant)
             advanceLifecycle(&call)
@@ -128,88 +110,98 @@ extension ControlPlane {
             withLog(&call) { [quarantinedNodes] in $0.handOffLead(avoiding: quarantinedNodes, now: $1, effects: &$2) }
         case .stepBack:
             refreshLease(&call)
-            endOwnGeneration(&call)
+            // The generation ends at once, so that no node waits for its lease to expire.
+            let end = TableEntry.end(peers.own.nodeGeneration, isOver: true, reassignments: [])
+            withLog(&call) { log, now, effects in
+                log.propose([end], now: now, effects: &effects)
+                log.handOffLead(now: now, effects: &effects)
+            }
         case .checkpoint:
             // A node that keeps its slices has paused its clients by now.
-            if lifecycle.isRestarting, lifecycle.isDeparting { localLog.log.compactSoon() }
+            if lifecycle.isRestarting, lifecycle.isDeparting { cluster.localLog.log.compactSoon() }
             call.send(.checkpoint)
         case .pauseClients(let closesStuck): call.effects.append(.pauseClients(closesStuck: closesStuck))
         case .resumeClients: call.effects.append(.resumeClients)
         case .restart: call.effects.append(.restart(KeptRoutes(log.table)))
         case .stopServing(let isLeaving):
-            refreshLease(&call)
-            endOwnGeneration(&call)
-            withMembership(&call) { [clusterVersion] in
-                if isLeaving {
-                    $0.setLifecycle(.left, now: $1, effects: &$2)
-                } else {
-                    $0.announceDown(version: clusterVersion, now: $1, effects: &$2)
-                }
-            }
+            carryOut(.stepBack, &call)
+            let version = clusterVersion
+            withMembership(&call) { $0.announceEnd(isLeaving: isLeaving, version: version, now: $1, effects: &$2) }
         case .finish: call.effects.append(.finished)
         }
     }
 
-    // MARK: - Conditions
-
-    /// A joiner becomes a settled member once it has every slice that the ring wants it to have.
-    private mutating func advanceJoining(_ call: inout ControlCall) {
-        guard membership.isJoined, leaseUntil > call.now.instant, ring.isMade,
-            let own = log.table.slot(of: peers.own.nodeGeneration)
-        else { return }
-        let hasAll = allSlices { plane, slice in
-            guard plane.ring.owners(of: slice).contains(Self.own) else { return true }
-            let row = plane.log.table[slice]
-            // An unassigned slice starts empty soon. One that waits for its last replica does not delay the join.
-            return row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil)
-        }
-        guard hasAll else { return }
-        withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
-        call.effects.append(.log(.up))
-    }
-
-    /// A node becomes ready once all slices are served and replicated and all voters are in place. Otherwise one
-    /// failure could lose the writes of a cluster's first second, or make them unavailable. Later, a missing replica is
-    /// no reason to refuse clients.
+    /// Why a hot restart cannot begin now; nil if it can.
     ///
-    /// The node that bootstrapped the cluster checks all slices. A node that joins checks only those that it serves,
-    /// because others may be under-replicated for unrelated reasons. It does not wait for absent owners, and never for
-    /// longer than the re-replication delay.
-    private mutating func awaitReplicas(_ now: Now) {
-        guard membership.ownRecord.lifecycle != .joining, leaseUntil > now.instant,
-            publisher.sliceCount(of: .none) == 0,
-            replication.summary.census.primaries == publisher.sliceCount(of: Self.own)
-        else { return }
-        let waited = lifecycle.awaitReplicas(now: now.instant)
-        if waited < configuration.changeable.rereplicationDelayMilliseconds {
-            // The leader may hold back a member that keeps failing.
-            let areVotersEnough = waited >= 5000 && log.appliedVoters.current.count >= 3 && log.areVotersWell
-            guard log.hasItsVoters || areVotersEnough, ring.isCurrent || !recovery.hasFormed else { return }
-            let hasAll = allSlices { [copies] plane, slice in
-                if !plane.recovery.hasFormed, plane.publisher.primaries[slice] != Self.own { return true }
-                return copies.hasReplicas(slice, primary: plane.publisher.primaries[slice])
-            }
-            guard hasAll else { return }
+    /// - Parameter mayLoseItems: false if the restart is to be refused when the node has items that cannot be kept or moved,
+    ///   or when its slices would go unserved.
+    package func restartObstacle(keepsStore: Bool, mayLoseItems: Bool) -> String? {
+        let summary = replication.summary
+        return lifecycle.restartObstacle(cluster, drains, summary, keepsStore: keepsStore, mayLoseItems: mayLoseItems)
+    }
+
+    /// Begins a hot restart. `restartObstacle` must be nil.
+    ///
+    /// - Parameter keepsStore: whether the next process can use this one's arenas.
+    package mutating func restart(keepsStore: Bool, _ call: inout ControlCall) {
+        carryOut(lifecycle.restart(cluster, keepsStore: keepsStore, now: call.now.instant), &call)
+    }
+
+    /// No worker has a request in flight since `pauseClients`.
+    package mutating func clientsPaused(_ call: inout ControlCall) { carryOut(lifecycle.clientsPaused(), &call) }
+
+    mutating func note(_ checkpoint: StoreCheckpoint, _ call: inout ControlCall) {
+        // Items that were never checked against the log must not get a new origin.
+        if recovery.keptStore == nil { call.effects.append(.checkpointed(checkpoint)) }
+        carryOut(lifecycle.checkpointed(now: call.now.instant), &call)
+    }
+
+    /// The shards continue from a checkpoint. Call it before any event.
+    package mutating func inherit(_ store: KeptStore) {
+        recovery.inherit(store)
+        cluster.clock.resume(fromMilliseconds: store.origin.clusterMilliseconds)
+        // Recovered items may be stale, so the node must not resume its slices with them.
+        if !store.origin.isRecovered { cluster.localLog.log.predecessor = store.origin.nodeGeneration }
+    }
+
+    /// A hot restart has started this process. Call it before any event.
+    package mutating func inherit(_ routes: KeptRoutes) {
+        lifecycle.noteSuccessor()
+        publisher = TopologyPublisher(routes, cluster.profiles, &cluster.peers)
+        cluster.localLog.log.savedSlices = SavedSliceWait()
+    }
+
+    /// Whether the shards have neither served nor resynced their inherited items, so a later process may use the same.
+    package var isKeptStoreUnused: Bool { recovery.keptStore != nil }
+
+    mutating func startDrain(isForced: Bool, by caller: String, _ call: inout ControlCall) -> OrderOutcome {
+        if drains.isRunning { return .accepted }
+        let members = memberViews(call.now)
+        guard !lifecycle.isStopping, let own = members.first(where: \.isOwn) else {
+            return .refused(.drainWhileStopping)
         }
-        lifecycle.noteReplicasInSync()
+        if let refusal = DrainPlan.refusal(of: own, among: members, replicas: replicas, isForced: isForced) {
+            return .refused(refusal)
+        }
+        let (number, slices) = (UInt32(drawRandom() >> 32), replication.summary.census.engaged)
+        drains.begin(own, number: number, by: caller, slices: slices, wall: cluster.clock.wall, now: call.now.instant)
+        withMembership(&call) { $0.setLifecycle(.draining, now: $1, effects: &$2) }
+        announceDrain(.drainStarted(slices: slices), &call)
+        return .accepted
     }
 
-    var copies: SliceCopies { SliceCopies(log.table, ring, peers) }
-
-    /// Whether every slice has a primary that this node reaches. Nodes that have just formed a cluster wait until they are ready.
-    private var canForward: Bool {
-        guard membership.isJoined, !recovery.hasFormed, !membership.ownRecord.isWitness,
-            publisher.sliceCount(where: { $0 <= PeerTable.ownIndex || !peers.isReachable($0) }) == 0
-        else { return false }
-        return recovery.memory.members != nil || log.hasItsVoters
+    mutating func cancelDrain(_ call: inout ControlCall) -> OrderOutcome {
+        guard drains.isRunning, !lifecycle.isStopping else { return .refused(.notDraining) }
+        drains.end(.cancelled)
+        withMembership(&call) { $0.setLifecycle(.up, now: $1, effects: &$2) }
+        announceDrain(.drainCancelled, &call)
+        return .accepted
     }
 
-    /// Whether clients may be accepted: this node is a settled member with a lease, its slices have been replicated
-    /// once, and the cluster's slices have primaries.
-    private func mayOpen(now: Now) -> Bool {
-        guard membership.isJoined, leaseUntil > now.instant,
-            membership.ownRecord.lifecycle != .joining, !membership.ownRecord.isWitness, lifecycle.hadReplicas
-        else { return false }
-        return publisher.sliceCount(of: .none) == 0
+    /// Announces the start or end of this node's drain before the reply is sent, so that the requester knows the task.
+    private mutating func announceDrain(_ event: ControlEvent, _ call: inout ControlCall) {
+        call.effects.append(.log(event))
+        events.note(drains.takeEvents(), cluster, &call)
+        sendReportIfChanged(&call.turn)
     }
 }

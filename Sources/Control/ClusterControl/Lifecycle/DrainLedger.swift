@@ -1,5 +1,9 @@
+import CacheNode
 import ClusterCore
+import ClusterLog
+import Membership
 package import PeerProtocol
+import Raft
 
 /// A drain of a node. That node assigns the id, and reports the progress to all others.
 package struct DrainTask: Hashable, Sendable {
@@ -62,6 +66,13 @@ struct DrainLedger: Sendable {
     mutating func begin(_ task: DrainTask, bytes: UInt64, now: Instant) {
         own = task
         (beganAt, progressAt, self.bytes) = (now, now, bytes)
+    }
+
+    /// Begins this node's drain.
+    mutating func begin(_ own: MemberView, number: UInt32, by caller: String, slices: Int, wall: Now, now: Instant) {
+        let stamp = DrainStamp(number: number, unixMilliseconds: wall.unixMilliseconds, by: caller)
+        let task = DrainTask(node: own.record.name, stamp: stamp, total: slices, left: slices)
+        begin(task, bytes: own.report.storedBytes, now: now)
     }
 
     /// Records how many slices are left.
@@ -145,6 +156,59 @@ struct DrainLedger: Sendable {
     mutating func takeNews() -> [DrainTask] {
         defer { news = [] }
         return news
+    }
+
+    /// The events for the drains that began or ended since the last call.
+    mutating func takeEvents() -> [MembershipEvent] {
+        takeNews().map { task in
+            task.state == .running
+                ? .drainBegan(name: task.node, task: task.id, by: task.stamp.by)
+                : .drainEnded(name: task.node, task: task.id, result: "\(task.state)")
+        }
+    }
+
+    /// Ends the drain of a member that is down or gone. Returns whether it had reported one.
+    mutating func lose(_ peer: PeerNumber, _ cluster: borrowing ClusterState) -> Bool {
+        guard let record = cluster.peers[peer].record, cluster.peers[peer].report.drain?.state == .running else {
+            return false
+        }
+        let hasLeft = cluster.membership.tombstones.contains { $0.id == record.id && $0.lifecycle == .left }
+        lose(record.name, hasLeft: hasLeft)
+        return true
+    }
+
+    /// Records the progress of this node's drain, and ends it once its slices and its vote have moved. Returns whether it has.
+    mutating func advance(
+        _ cluster: borrowing ClusterState,
+        _ shards: ReplicationLink,
+        _ call: inout ControlCall
+    ) -> Bool {
+        let left = shards.summary.census.engaged
+        let unreachable = cluster.peers.indices.filter {
+            $0 > 1 && !cluster.peers[$0].isGone && cluster.peers[$0].record?.isTombstone == false
+                && !cluster.peers.isReachable($0)
+        }
+        let names = unreachable.map { cluster.peers[$0].name }
+        let quarantined = cluster.quarantinedNodes.filter { $0 != cluster.log.id && cluster.ring.contains($0) }.map {
+            cluster.name(of: $0)
+        }
+        let hasQuorum = cluster.hasQuorum(now: call.now.instant)
+        if let reason = note(
+            left: left,
+            unreachable: names,
+            quarantined: quarantined,
+            hasQuorum: hasQuorum,
+            now: call.now.instant
+        ) {
+            call.effects.append(.log(.drainBlocked(reason)))
+        }
+        let keepsVote =
+            cluster.log.hasVoteToPassOn
+            || (cluster.log.isVoter && !cluster.log.hasItsVoters && mayAwaitVote(now: call.now.instant))
+        let isDone = left == 0 && shards.isSummaryCurrent && !keepsVote && !cluster.log.appliedVoters.isJoint
+        guard isDone || !cluster.configuration.replication.rules.drainsCompletely else { return false }
+        end(.done)
+        return true
     }
 
     private func place(of task: DrainTask) -> Int? {

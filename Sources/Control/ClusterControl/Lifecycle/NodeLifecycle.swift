@@ -1,4 +1,9 @@
+import CacheNode
 import ClusterCore
+import ClusterLog
+import Membership
+import Raft
+import SliceTable
 
 /// The life cycle of a node's process. It decides when clients are accepted, when they are disconnected, and when the
 /// process exits. Shells report events to it through `ControlPlane`, and carry out its actions.
@@ -80,6 +85,8 @@ package struct NodeLifecycle: Sendable {
         var isLogWriting = false
         /// This node leads the log, and is not its only voter.
         var leadsOthers = false
+        /// The slices that this node still serves while it hands them off.
+        var primaryCount = 0
     }
 
     /// How long a restart goes on forwarding after its checkpoint. The members are still busy with the end of its generation
@@ -102,6 +109,8 @@ package struct NodeLifecycle: Sendable {
     private(set) var hadReplicas = false
     /// The time since which the node has waited only for replicas.
     private(set) var replicasAwaitedSince: Instant?
+    /// The slice that a starting node last waited for.
+    private var awaitedSlice = SliceCursor()
     /// Whether the process is about to be replaced by a hot restart.
     package private(set) var isRestarting = false
     /// Whether a hot restart started this process.
@@ -209,6 +218,53 @@ package struct NodeLifecycle: Sendable {
     }
 
     mutating func noteReplicasInSync() { hadReplicas = true }
+
+    /// Whether a joining node has every slice that the ring assigns to it, and so becomes a settled member.
+    mutating func hasJoined(_ cluster: borrowing ClusterState, now: Instant) -> Bool {
+        guard cluster.membership.isJoined, cluster.leaseUntil > now, cluster.ring.isMade,
+            let own = cluster.log.table.slot(of: cluster.peers.own.nodeGeneration)
+        else { return false }
+        return awaitedSlice.allSatisfy { slice in
+            guard cluster.ring.owners(of: slice).contains(PeerTable.ownNumber) else { return true }
+            let row = cluster.log.table[slice]
+            // An unassigned slice starts empty soon. One that waits for its last replica does not delay the join.
+            return row.inSync.contains(own) || (row.inSync.isEmpty && row.primary != nil)
+        }
+    }
+
+    /// A node becomes ready once all slices are served and replicated and all voters are in place. Otherwise one
+    /// failure could lose the writes of a cluster's first second, or make them unavailable. Later, a missing replica is
+    /// no reason to refuse clients.
+    ///
+    /// The node that bootstrapped the cluster checks all slices. A node that joins checks only those that it serves,
+    /// because others may be under-replicated for unrelated reasons. It does not wait for absent owners, and never for
+    /// longer than the re-replication delay.
+    mutating func awaitReplicas(
+        _ cluster: borrowing ClusterState,
+        _ publisher: TopologyPublisher,
+        _ summary: ShardSummary,
+        hasFormed: Bool,
+        now: Instant
+    ) {
+        guard cluster.membership.ownRecord.lifecycle != .joining, cluster.leaseUntil > now,
+            publisher.sliceCount(of: .none) == 0,
+            summary.census.primaries == publisher.sliceCount(of: PeerTable.ownNumber)
+        else { return }
+        let waited = awaitReplicas(now: now)
+        if waited < cluster.configuration.changeable.rereplicationDelayMilliseconds {
+            // The leader may hold back a member that keeps failing.
+            let areVotersEnough =
+                waited >= 5000 && cluster.log.appliedVoters.current.count >= 3 && cluster.log.areVotersWell
+            guard cluster.log.hasItsVoters || areVotersEnough, cluster.ring.isCurrent || !hasFormed else { return }
+            let slices = cluster.copies
+            let hasAll = awaitedSlice.allSatisfy { slice in
+                if !hasFormed, publisher.primaries[slice] != PeerTable.ownNumber { return true }
+                return slices.hasReplicas(slice, primary: publisher.primaries[slice])
+            }
+            guard hasAll else { return }
+        }
+        noteReplicasInSync()
+    }
 
     /// The node can serve clients. Returns whether it was starting until now.
     mutating func becomeReady() -> Bool {

@@ -1,3 +1,4 @@
+import CacheNode
 import ClusterCore
 import ClusterLog
 import Membership
@@ -34,7 +35,14 @@ struct PeerTable: RandomAccessCollection, Sendable {
         var name: String { record?.name ?? hexadecimal(nodeGeneration.node.high) }
     }
 
+    /// A member that is down, or whose generation has ended.
+    struct Loss: Equatable {
+        var peer: PeerNumber
+        var isRetired: Bool
+    }
+
     static let ownIndex = 1
+    static let ownNumber = PeerNumber(UInt32(ownIndex))
     /// A late replica is reported at most this often.
     static let lateReportMilliseconds: UInt64 = 1000
 
@@ -52,17 +60,12 @@ struct PeerTable: RandomAccessCollection, Sendable {
     private(set) var revision = 0
     /// When the members or their ring last changed.
     private(set) var changedAt: Instant
-    /// When a gateway last reported timeouts to this node.
-    private(set) var gatewayTimeoutsAt: Instant?
-    /// This node's.
-    private(set) var problems: RequestProblems = []
-    /// This node's.
+    /// The relays through which this node reaches members, and the number of gateways that reach it through one.
     private(set) var relaying = RelayReport()
-    /// Whether this node's limit on open files is too low.
-    private(set) var isShortOfDescriptors = false
     /// This node's disk tier; nil without one.
     private(set) var diskTier: DiskTierReport?
-    var health = HealthWatch()
+    /// The nodes that the log has quarantined. It always equals `QuarantineJudge.nodes`.
+    private(set) var quarantinedNodes: [NodeID] = []
 
     init(own: MemberRecord, workers: Int, now: Instant) {
         let nodeGeneration = NodeGeneration(node: own.id, generation: own.generation)
@@ -111,7 +114,7 @@ struct PeerTable: RandomAccessCollection, Sendable {
     /// Whether this node calls the peer through a relay.
     func isRelayed(_ index: Int) -> Bool { relaying.relays[peers[index].nodeGeneration.node] != nil }
 
-    func isQuarantined(_ index: Int) -> Bool { health.judge.nodes.contains(peers[index].nodeGeneration.node) }
+    func isQuarantined(_ index: Int) -> Bool { quarantinedNodes.contains(peers[index].nodeGeneration.node) }
 
     func isAway(_ index: Int) -> Bool {
         if index == Self.ownIndex { return false }
@@ -173,6 +176,37 @@ struct PeerTable: RandomAccessCollection, Sendable {
         return number
     }
 
+    /// Takes gossip's list of members, and retires the generations that it no longer has.
+    ///
+    /// - Returns: the other members that are down, and then those that this call has retired.
+    mutating func follow(_ members: [MemberRecord], _ membership: Membership, now: Instant) -> [Loss] {
+        var losses: [Loss] = []
+        var listed: Set<PeerNumber> = []
+        for record in members {
+            let number = number(for: NodeGeneration(node: record.id, generation: record.generation))
+            listed.insert(number)
+            let index = Int(number.value)
+            guard !peers[index].isGone else { continue }
+            update(index, record: record, now: now)
+            if record.liveness == .down, index != Self.ownIndex { losses.append(Loss(peer: number, isRetired: false)) }
+        }
+        for index in others where peers[index].record != nil && !peers[index].isGone {
+            guard !listed.contains(PeerNumber(UInt32(index))) else { continue }
+            retire(index)
+            losses.append(Loss(peer: PeerNumber(UInt32(index)), isRetired: true))
+        }
+        // A later generation retires the earlier ones, including those for which gossip has no record.
+        for index in others where !peers[index].isGone && peers[index].record == nil {
+            let nodeGeneration = peers[index].nodeGeneration
+            guard let record = membership.record(of: nodeGeneration.node), !record.isTombstone,
+                record.generation > nodeGeneration.generation
+            else { continue }
+            retire(index)
+            losses.append(Loss(peer: PeerNumber(UInt32(index)), isRetired: true))
+        }
+        return losses
+    }
+
     /// Takes gossip's record of a member.
     mutating func update(_ index: Int, record: MemberRecord, now: Instant) {
         if peers[index].record == nil { latest[record.id] = index }
@@ -188,7 +222,6 @@ struct PeerTable: RandomAccessCollection, Sendable {
         peers[index].isGone = true
         peers[index].isControlConnected = false
         peers[index].dataLanes = 0
-        health.board.forgetDisk(of: peers[index].nodeGeneration.node)
     }
 
     /// This node's next generation keeps its number.
@@ -202,12 +235,13 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     mutating func noteChange(now: Instant) { changedAt = now }
 
+    mutating func note(quarantined: [NodeID]) { quarantinedNodes = quarantined }
+
     // MARK: - Connections
 
     mutating func setControlLane(_ index: Int, isUp: Bool, now: Instant) {
         if isUp != peers[index].isControlConnected { peers[index].disconnectedSince = isUp ? nil : now }
         peers[index].isControlConnected = isUp
-        health.prober.noteConnectionChange(with: peers[index].nodeGeneration.node, now: now)
         // A new connection gets the present report, which may be newer than the one that the others have.
         if isUp, own.report != sentReport { doReportsDiffer = true }
     }
@@ -235,12 +269,6 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     mutating func note(_ report: NodeReport, of index: Int) { peers[index].report = report }
 
-    mutating func noteGatewayTimeouts(now: Instant) { gatewayTimeoutsAt = now }
-
-    mutating func note(problems: RequestProblems) { self.problems = problems }
-
-    mutating func noteDescriptors(areShort: Bool) { isShortOfDescriptors = areShort }
-
     mutating func note(diskTier: DiskTierReport) { self.diskTier = diskTier }
 
     mutating func noteStopping(_ index: Int) { peers[index].isStopping = true }
@@ -254,10 +282,8 @@ struct PeerTable: RandomAccessCollection, Sendable {
         return true
     }
 
-    /// These two are `ReportPacer`'s, for this node's report.
+    /// Whether the cluster's pace admits this node's report now.
     func mayReport(_ pace: ClusterPace, now: Instant) -> Bool { pacer.admits(own.report, pace, now: now) }
-
-    mutating func noteReported(_ pace: ClusterPace, now: Instant) { pacer.noteSent(own.report, pace, now: now) }
 
     /// Whether this node's report has to be sent to all peers. It counts as sent afterwards.
     mutating func takeReportChange() -> Bool {
@@ -268,4 +294,37 @@ struct PeerTable: RandomAccessCollection, Sendable {
 
     /// Whether the last report that was sent had moving or under-replicated slices.
     var hasReportedUnsettled: Bool { sentReport.map { $0.settled < $0.primaries } ?? false }
+
+    /// Sends this node's report to all connected members, if it has changed.
+    mutating func sendReportIfChanged(_ pace: ClusterPace, _ turn: inout Turn) {
+        guard takeReportChange() else { return }
+        pacer.noteSent(own.report, pace, now: turn.context.now.instant)
+        for index in others { sendReport(to: index, &turn) }
+    }
+
+    func sendReport(to index: Int, _ turn: inout Turn) {
+        guard peers[index].isControlConnected, !peers[index].isGone else { return }
+        turn.send(.report(own.report), to: PeerNumber(UInt32(index)))
+    }
+
+    /// Announces this node's stop to all connected members.
+    func announceStop(_ turn: inout Turn) {
+        for index in others where peers[index].isControlConnected && !peers[index].isGone {
+            turn.send(.stopping, to: PeerNumber(UInt32(index)))
+        }
+    }
+
+    /// The number of the member that has sent the hello; nil unless gossip has that generation as a member.
+    func number(ofCaller hello: Hello) -> PeerNumber? {
+        guard let number = numbers[hello.nodeGeneration], !self[number].isGone, self[number].record != nil else {
+            return nil
+        }
+        return number
+    }
+
+    /// Whether a member's new report differs from its last one in something that the workers or the shards use.
+    func changesTopology(_ report: NodeReport, of index: Int) -> Bool {
+        peers[index].report.readsReplicas != report.readsReplicas
+            || peers[index].report.diskTier?.sizeBytes != report.diskTier?.sizeBytes
+    }
 }

@@ -1,7 +1,10 @@
 import CacheNode
 import ClusterCore
+import ClusterLog
 import Membership
 import PeerProtocol
+import Raft
+import SliceTable
 
 /// Collects changes of primaries, members and settings, and publishes them to the workers as one `Topology` at a time.
 struct TopologyPublisher: Sendable {
@@ -17,12 +20,12 @@ struct TopologyPublisher: Sendable {
     private var sliceCounts = [Slice.count]
     /// Slices whose primary or epoch has changed since the last topology.
     private var changedSlices: [Int] = []
-    /// Whether anything else has.
+    /// Whether anything else has changed.
     private var isOutdated = true
     /// See `PeerTable.revision`.
     private var peersRevision = 0
     /// The applied index of the `KeptRoutes` in use; nil once the primaries come from this process's log.
-    var keptIndex: UInt64?
+    private(set) var keptIndex: UInt64?
     private var publishAt = Instant(nanoseconds: 0)
     /// These three properties go into the next topology.
     private var lacksQuorum = false
@@ -56,6 +59,35 @@ struct TopologyPublisher: Sendable {
         )
     }
 
+    init(_ cluster: borrowing ClusterState) {
+        let settings = cluster.profiles.settings
+        self.init(
+            own: PeerTable.ownNumber,
+            version: cluster.clusterVersion,
+            replicas: cluster.replicas,
+            cacheAside: settings.cacheAside,
+            sessions: settings.sessions
+        )
+    }
+
+    /// Continues with the routes of the previous process, until the log has caught up with them.
+    init(_ routes: KeptRoutes, _ profiles: ProfileTracker, _ peers: inout PeerTable) {
+        self.init(
+            own: PeerTable.ownNumber,
+            version: profiles.version,
+            replicas: Int(profiles.settings.replicas),
+            cacheAside: routes.cacheAside,
+            sessions: routes.sessions
+        )
+        let own = peers.own.nodeGeneration.node
+        let numbers = routes.nodeGenerations.map { $0.node == own ? .none : peers.number(for: $0) }
+        for (slice, route) in routes.routes.enumerated() {
+            let primary = Int(route.primary) < numbers.count ? numbers[Int(route.primary)] : .none
+            setPrimary(primary, epoch: route.epoch, of: slice)
+        }
+        keptIndex = routes.appliedIndex
+    }
+
     var nextDeadline: Instant { isOutdated || !changedSlices.isEmpty ? publishAt : .distantFuture }
 
     func sliceCount(of primary: PeerNumber) -> Int {
@@ -65,6 +97,37 @@ struct TopologyPublisher: Sendable {
     /// How many slices have a primary whose index in the `PeerTable` satisfies the condition.
     func sliceCount(where condition: (Int) -> Bool) -> Int {
         sliceCounts.indices.reduce(0) { $0 + (sliceCounts[$1] > 0 && condition($1) ? sliceCounts[$1] : 0) }
+    }
+
+    /// Takes the primaries of these slices from the log's table. A primary that gossip has not shown yet gets a number.
+    mutating func follow(_ table: SliceTable, slices: [Int], _ peers: inout PeerTable) {
+        var slices = slices
+        if let keptIndex {
+            guard table.appliedIndex >= keptIndex || table.slot(of: peers.own.nodeGeneration) != nil else { return }
+            self.keptIndex = nil
+            invalidate()
+            slices = Array(0..<Slice.count)
+        }
+        // The numbers are cached by slot, because the lookup is too slow to repeat for each slice.
+        var numbers: [PeerNumber?] = []
+        for slice in slices {
+            let row = table[slice]
+            var primary = PeerNumber.none
+            if !row.inSync.isEmpty, let slot = row.primary.map(Int.init) {
+                while numbers.count <= slot { numbers.append(nil) }
+                primary = numbers[slot] ?? Self.number(in: row.primary, of: table, &peers)
+                numbers[slot] = primary
+            }
+            setPrimary(primary, epoch: row.epoch, of: slice)
+        }
+    }
+
+    /// The number of the present generation in a slot of the table. The log may name it before gossip does.
+    private static func number(in slot: NodeSlot?, of table: SliceTable, _ peers: inout PeerTable) -> PeerNumber {
+        guard let nodeGeneration = slot.map(table.nodeGeneration(in:)) else { return .none }
+        // This node's next generation has the same number.
+        return nodeGeneration.node == peers.own.nodeGeneration.node
+            ? peers.number(of: nodeGeneration) ?? .none : peers.number(for: nodeGeneration)
     }
 
     mutating func setPrimary(_ primary: PeerNumber, epoch: UInt32, of slice: Int) {
@@ -95,6 +158,41 @@ struct TopologyPublisher: Sendable {
     mutating func invalidate(dueAt now: Instant) {
         isOutdated = true
         publishAt = now
+    }
+
+    /// Publishes a topology if something has changed and the interval has passed.
+    mutating func publishIfDue(_ cluster: borrowing ClusterState, isDeparting: Bool, _ call: inout ControlCall) {
+        let hasQuorum = cluster.hasQuorum(now: call.now.instant)
+        note(
+            lacksQuorum: !hasQuorum,
+            seesQuorum: hasQuorum || areMostVotersAlive(cluster),
+            failoverMillisecondsMax: cluster.failoverMillisecondsMax
+        )
+        note(diskBytes: cluster.peers.diskTier?.sizeBytes ?? 0)
+        guard nextDeadline <= call.now.instant else { return }
+        let before = (self.topology.cacheAside, self.topology.sessions)
+        let settings = cluster.profiles.settings
+        // After a hot restart, the inherited settings hold until the log has caught up.
+        let (cacheAside, sessions) = keptIndex == nil ? (settings.cacheAside, settings.sessions) : before
+        let topology = publish(
+            peers: cluster.peers,
+            ring: cluster.ring,
+            clusterVersion: cluster.clusterVersion,
+            replicas: cluster.replicas,
+            cacheAside: cacheAside,
+            sessions: sessions,
+            isDeparting: isDeparting,
+            now: call.now
+        )
+        // The shards start without settings, and may serve kept slices well before the first ring.
+        let isFirst = topology.version == 1 && topology.cacheAside != CacheAsideSettings()
+        if isFirst || (topology.cacheAside, topology.sessions) != before { call.send(.cacheAside(topology)) }
+        call.effects.append(.publish(topology))
+    }
+
+    private func areMostVotersAlive(_ cluster: borrowing ClusterState) -> Bool {
+        let voters = cluster.log.appliedVoters.current
+        return 2 * voters.count { cluster.membership.record(of: $0)?.liveness == .alive } > voters.count
     }
 
     /// Makes the next topology. Call it when `nextDeadline` has come.
@@ -171,5 +269,18 @@ struct TopologyPublisher: Sendable {
             )
         }
         return shown
+    }
+
+    // MARK: - Invariants
+
+    /// Whether the last topology has the present primaries, ring, version and members, or the next one is scheduled.
+    func isCurrent(_ cluster: borrowing ClusterState) -> Bool {
+        guard nextDeadline == .distantFuture else { return true }
+        let members = Self.members(of: cluster.peers)
+        return topology.primaries == primaries && topology.epochs == epochs && topology.ringHash == cluster.ring.hash
+            && topology.clusterVersion == cluster.clusterVersion && topology.replicas == cluster.replicas
+            && topology.peers.elementsEqual(members) {
+                $0.number == $1.number && $0.nodeGeneration == $1.nodeGeneration
+            }
     }
 }

@@ -11,6 +11,9 @@ struct QuarantineSurvey {
     /// The present generations, by their indices in `peers`.
     let members: [(index: Int, record: MemberRecord)]
     let peers: PeerTable
+    let board: HealthBoard
+    let judge: QuarantineJudge
+    let recentVoters: RecentVoters
     let ring: DesiredRing
     let table: SliceTable
     let voters: VoterLists
@@ -23,14 +26,14 @@ struct QuarantineSurvey {
     var sickMembers: [SickMember] {
         var sick: [SickMember] = []
         for (_, record) in members where !record.isWitness {
-            if let found = peers.health.judge[record.id] {
+            if let found = judge[record.id] {
                 var member = SickMember(
                     id: record.id,
                     name: record.name,
                     evidence: found.quarantine.evidence,
                     isQuarantined: true
                 )
-                member.isRecovering = peers.health.board.passes(record.id, voters: voters.current)
+                member.isRecovering = board.passes(record.id, voters: voters.current)
                 member.isOutOfRing = found.isOutOfRing(delay: delay, now: now)
                 member.lacksRoom = found.quarantine.state == .lacksRoom
                 sick.append(member)
@@ -45,7 +48,7 @@ struct QuarantineSurvey {
     }
 
     private func evidence(against node: NodeID) -> SickEvidence? {
-        peers.health.recentVoters.evidence(against: node, on: peers.health.board, voters: voters.current, now: now)
+        recentVoters.evidence(against: node, on: board, voters: voters.current, now: now)
     }
 
     // MARK: - Obstacles
@@ -94,7 +97,7 @@ struct QuarantineSurvey {
     }
 
     private func obstacleOfSeveral(for member: SickMember, _ sick: [NodeID], _ copies: HealthyCopies) -> String? {
-        guard member.isQuarantined || peers.health.judge.nodes.count < Quarantine.activeMax else {
+        guard member.isQuarantined || judge.nodes.count < Quarantine.activeMax else {
             return "\(Quarantine.activeMax) nodes are quarantined already"
         }
         guard configuration.rules.quarantineKeepsHealthyCopies else { return nil }
@@ -132,7 +135,7 @@ struct QuarantineSurvey {
     /// The members of the ring once a quarantined node has left it. Those that are down are going to leave too.
     func ringMembers(without node: NodeID) -> [RingMember] {
         ring.members.filter { member in
-            member.id != node && peers.health.judge[member.id]?.isOutOfRing(delay: delay, now: now) != true
+            member.id != node && judge[member.id]?.isOutOfRing(delay: delay, now: now) != true
                 && members.contains { $0.record.id == member.id && $0.record.isLiving }
         }
     }

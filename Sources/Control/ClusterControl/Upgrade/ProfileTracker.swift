@@ -1,6 +1,6 @@
 import ClusterCore
 
-/// The cluster version and the cluster-wide settings that this node follows. It paces proposals of others.
+/// The cluster version and the cluster-wide settings that this node follows.
 struct ProfileTracker: Sendable {
     /// For this long after the cluster has adopted settings or a version, members' reports may still be from before.
     static let staleReportMilliseconds: UInt64 = 10_000
@@ -14,17 +14,11 @@ struct ProfileTracker: Sendable {
     private(set) var adoptedAt: Instant?
     /// When this process saw an upgrade finalized.
     private var finalizedAt: Instant?
-    var upgrades = UpgradeWatch()
-    /// The differing own settings that were last warned about.
-    private var warnedSettings: ClusterSettings?
     private var reservations = ReservationTracker()
-    private var nextProposal = Instant(nanoseconds: 0)
-    private let retryMilliseconds: UInt64
 
-    init(storedVersion: ClusterVersion, settings: ClusterSettings, retryMilliseconds: UInt64) {
+    init(storedVersion: ClusterVersion, settings: ClusterSettings) {
         self.storedVersion = storedVersion
         self.settings = settings
-        self.retryMilliseconds = retryMilliseconds
     }
 
     /// The version whose formats this node uses.
@@ -59,24 +53,8 @@ struct ProfileTracker: Sendable {
         return true
     }
 
-    /// A warning that this node's settings are not the cluster's, once for each set of values.
-    mutating func takeWarning(own: ClusterSettings) -> String? {
-        let differing = own == settings ? nil : own
-        guard differing != warnedSettings else { return nil }
-        warnedSettings = differing
-        guard differing != nil else { return nil }
-        return
-            "this node has \(own.text), but follows the cluster's \(settings.text); the cluster adopts new values "
-            + "when all members have them"
-    }
-
     /// Call it only once the settings are the log's.
     mutating func advanceReservations(_ peers: PeerTable, _ rules: ClusterRules, _ call: inout ControlCall) {
         reservations.advance(settings, peers, rules, &call)
     }
-
-    func mayPropose(at now: Instant) -> Bool { nextProposal <= now }
-
-    /// The next proposal waits for the retry interval.
-    mutating func noteProposal(at now: Instant) { nextProposal = now.advanced(byMilliseconds: retryMilliseconds) }
 }

@@ -131,7 +131,7 @@ extension World {
         for process in runningMembers where process.hasHadLease {
             if isServing(process) { faults.noteRing(process.control.topology) }
             guard isReliable(process.node) else { continue }
-            if !process.control.isQuorum({ id in nodes.contains { $0.id == id && isReliable($0) } }) {
+            if !process.control.cluster.isQuorum({ id in nodes.contains { $0.id == id && isReliable($0) } }) {
                 faults.noteFault(of: .everything)
             }
         }

@@ -317,7 +317,7 @@ extension World {
             guard snapshot.lifecycle == .up else { return "\(process.node.name) is \(snapshot.lifecycle)" }
             guard snapshot.hasLease else { return "\(process.node.name) has no lease" }
             // Until the voters are complete, one node's failure can cost the log its quorum.
-            guard process.control.hasAllVoters else { return "\(process.node.name) misses voters" }
+            guard process.control.cluster.hasAllVoters else { return "\(process.node.name) misses voters" }
             if let ring, ring != snapshot.ringHash { return "\(process.node.name) has another ring" }
             ring = snapshot.ringHash
             // Only the member itself clears the flag, so it stays in the record of one that has ended.
@@ -460,7 +460,7 @@ extension World {
         monitor.isDisturbed = nodes.contains { $0.syncMilliseconds > 0 }
         let member = runningMembers[0]
         beginFaultPeriod(member.control.topology)
-        let emptyIndices = (0..<Slice.count).map { member.control.emptyIndex(of: $0) }
+        let emptyIndices = (0..<Slice.count).map { member.control.cluster.emptyIndex(of: $0) }
         losses.settle(emptyIndices: emptyIndices, isLossAllowed: monitor.isLossAllowed, at: time)
         endSplit()
         if runningMembers.count == members.count { monitor.isMergeIncomplete = false }

@@ -117,7 +117,7 @@ extension World {
     }
 
     private func isEmptied(_ slice: Int) -> Bool {
-        runningMembers.contains { losses.isNew(emptyIndex: $0.control.emptyIndex(of: slice), of: slice) }
+        runningMembers.contains { losses.isNew(emptyIndex: $0.control.cluster.emptyIndex(of: slice), of: slice) }
     }
 
     private func sharesHashOnDisk(_ key: String) -> Bool {

@@ -18,7 +18,7 @@ extension World {
     /// Two nodes that serve belong to one cluster.
     func secondCluster(among serving: [Process]) -> String? {
         guard let first = serving.first,
-            let other = serving.first(where: { $0.control.logIdentity != first.control.logIdentity })
+            let other = serving.first(where: { $0.control.cluster.logIdentity != first.control.cluster.logIdentity })
         else { return nil }
         return "TWO CLUSTERS: \(first.node.name) and \(other.node.name) have leases and follow different logs"
     }
@@ -27,7 +27,7 @@ extension World {
     func intruder(among serving: [Process]) -> String? {
         for node in nodes where !node.isMember {
             guard let process = node.process, isServing(process),
-                serving.contains(where: { $0.control.logIdentity == process.control.logIdentity })
+                serving.contains(where: { $0.control.cluster.logIdentity == process.control.cluster.logIdentity })
             else { continue }
             return "INTRUDER: \(node.name) was seeded only with other clones, but has a lease in the cluster"
         }

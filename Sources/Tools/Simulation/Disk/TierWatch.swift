@@ -47,7 +47,8 @@ extension World {
         let slice = Slice.index(of: hash)
         return !options.isUnrepaired
             && runningMembers.contains { other in
-                other !== process && process.control.isInSync(other.control.topology.ownNodeGeneration, in: slice)
+                other !== process
+                    && process.control.cluster.isInSync(other.control.topology.ownNodeGeneration, in: slice)
                     && other.shards.withShard(other.shards.index(of: slice)) { shard in
                         shard.store.hasItem(hash: hash, now: now(other))
                             && shard.store.lostItem(hash: hash, now: now(other)) == nil

@@ -150,6 +150,7 @@ final class Process {
     var disk: DiskDriver?
     var tierWatch = TierWatch()
     var shardCheck = ShardCheck()
+    var controlCheck = ControlCheck()
     var outageMisses = WatchedCounter()
     var diskTimeouts = WatchedCounter()
     /// The frames and datagrams that it has received.

@@ -179,8 +179,8 @@ extension World {
         let missed = members.filter { $0.hasMissedStart && $0.process == nil }
         if missed.isEmpty { return }
         let running = runningMembers
-        let (ids, withLog) = (running.map(\.node.id), running.filter { $0.control.logIdentity != 0 })
-        let lacksQuorum = !running.contains { isServing($0) || $0.control.isQuorum(ids.contains) }
+        let (ids, withLog) = (running.map(\.node.id), running.filter { $0.control.cluster.logIdentity != 0 })
+        let lacksQuorum = !running.contains { isServing($0) || $0.control.cluster.isQuorum(ids.contains) }
         let lacksSeed = withLog.count < running.count && !withLog.contains { seeds.contains($0.node.index) }
         for node in missed where lacksQuorum || lacksSeed && seeds.contains(node.index) { start(node.index) }
     }

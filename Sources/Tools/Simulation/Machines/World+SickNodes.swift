@@ -187,7 +187,9 @@ extension World {
 
     /// A member has applied a quarantine. Only the leader does so at once; others may replay it long after its cause.
     func checkQuarantine(of name: String, _ evidence: SickEvidence, at process: Process) {
-        guard process.control.isLogLeader, let index = nodes.firstIndex(where: { $0.name == name }) else { return }
+        guard process.control.cluster.isLogLeader, let index = nodes.firstIndex(where: { $0.name == name }) else {
+            return
+        }
         // The voters count flaps for a minute, and all other evidence for 10 s.
         let start = time - min(time, evidence.cause == .flapping ? 70_000_000_000 : 10_000_000_000)
         let isJudged = applies(.quarantine, since: time - min(time, 2_000_000_000))
@@ -210,13 +212,13 @@ extension World {
         let lacking = (0..<Slice.count).count { slice in
             let owners = topology.desired[(slice * topology.ownerCount)...].prefix(topology.ownerCount)
             return !healthy.contains {
-                owners.contains($0.number) || leader.control.isInSync($0.nodeGeneration, in: slice)
+                owners.contains($0.number) || leader.control.cluster.isInSync($0.nodeGeneration, in: slice)
             }
         }
         if lacking > 0 {
             fail(.quality(.quarantine), "WRONG QUARANTINE: \(lacking) slices have only quarantined nodes")
         }
-        if !leader.control.isQuorum({ !quarantined.contains($0) }) {
+        if !leader.control.cluster.isQuorum({ !quarantined.contains($0) }) {
             fail(.quality(.quarantine), "WRONG QUARANTINE: the other voters are no quorum")
         }
     }

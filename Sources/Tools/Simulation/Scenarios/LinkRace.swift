@@ -31,7 +31,7 @@ struct LinkRaceScript {
     init(_ world: World, _ race: LinkRace) {
         (self.world, self.race) = (world, race)
         keys = Array(world.options.load.registerKeys..<(world.options.load.registerKeys + 24))
-        let leader = world.runningMembers.first { $0.control.isLogLeader }?.node.index
+        let leader = world.runningMembers.first { $0.control.cluster.isLogLeader }?.node.index
         if race == .leader, let leader, leader > 1 { ends[1] = leader }
     }
 
@@ -59,7 +59,7 @@ struct LinkRaceScript {
 
     private var isAnEndBlamed: Bool {
         world.runningMembers.contains { process in
-            ends.contains { process.control.presumesGone(world.nodes[$0].id) }
+            ends.contains { process.control.cluster.presumesGone(world.nodes[$0].id) }
         }
     }
 

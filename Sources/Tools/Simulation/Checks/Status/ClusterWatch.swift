@@ -84,7 +84,7 @@ final class ClusterWatch {
     private func keepsThroughRestart(_ hash: UInt64, _ version: UInt64, _ process: Process) -> Bool {
         let (index, slice, now) = (process.node.index, Slice.index(of: hash), world.now(process))
         guard world.monitor.stopped.contains(index), world.monitor.keeping.contains(index),
-            !process.control.isInSync(process.control.topology.ownNodeGeneration, in: slice)
+            !process.control.cluster.isInSync(process.control.topology.ownNodeGeneration, in: slice)
         else { return false }
         return process.shards.withShard(process.shards.index(of: slice)) { shard in
             var isFound = false
@@ -237,7 +237,8 @@ final class ClusterWatch {
         let own = process.control.topology.ownNodeGeneration
         let others = staying.map { $0.control.topology.ownNodeGeneration }
         return (0..<Slice.count).contains { slice in
-            process.control.isInSync(own, in: slice) && !others.contains { process.control.isInSync($0, in: slice) }
+            process.control.cluster.isInSync(own, in: slice)
+                && !others.contains { process.control.cluster.isInSync($0, in: slice) }
         }
     }
 

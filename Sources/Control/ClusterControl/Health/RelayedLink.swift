@@ -1,5 +1,4 @@
-package import ClusterCore
-import ClusterLog
+import ClusterCore
 import Membership
 import PeerProtocol
 
@@ -12,17 +11,9 @@ package struct RelayedLink: Hashable, Sendable {
     package init(from: String, to: String, via: String) { (self.from, self.to, self.via) = (from, to, via) }
 }
 
-extension ControlPlane {
-    /// Takes `PathFinder.relays`, before the connections follow them.
-    package mutating func note(relays: [NodeID: NodeID]) { peers.note(relays: relays) }
-
-    package mutating func noteRelayedGateways(change: Int) { peers.noteRelayedGateways(change: change) }
-
-    /// See `ClusterLog.presumesGone`. A closed relay must not cause it.
-    package func presumesGone(_ node: NodeID) -> Bool { log.presumesGone(node) }
-
+extension ClusterState {
     /// The relayed links of the whole cluster. Each direction is an entry.
-    package var relayedLinks: [RelayedLink] {
+    var relayedLinks: [RelayedLink] {
         var links: [RelayedLink] = []
         for (from, report) in relayReports {
             for (target, relay) in report.relays where membership.record(of: target)?.isLiving == true {
@@ -33,7 +24,7 @@ extension ControlPlane {
     }
 
     /// The members that some gateways reach only through a relay, with the number of those gateways.
-    package var relayedGateways: [(name: String, count: Int)] {
+    var relayedGateways: [(name: String, count: Int)] {
         let affected = relayReports.filter { $0.report.gatewayCount > 0 }.sorted { $0.name < $1.name }
         return affected.map { (name: $0.name, count: Int($0.report.gatewayCount)) }
     }

@@ -1,0 +1,27 @@
+import CacheNode
+import ClusterCore
+import ClusterLog
+import PeerProtocol
+import Raft
+import SliceTable
+
+extension ClusterState {
+    /// Asks the voters, or all members, when they last knew of service.
+    func sendOutageQuery(toAll: Bool, now: Instant, _ turn: inout Turn) {
+        for node in toAll ? log.members.map(\.nodeGeneration.node) : log.appliedVoters.all {
+            if let peer = peers.connectedNumber(of: node) { turn.send(.outageQuery(askedAt: now), to: peer) }
+        }
+    }
+}
+
+extension OutageReview.View {
+    init(_ cluster: borrowing ClusterState) {
+        self.init(cluster.log, cluster.profiles.settings, now: cluster.clock.now)
+    }
+
+    private init(_ log: borrowing ClusterLog, _ settings: ClusterSettings, now: Now) {
+        (own, branch, history) = (log.id, log.table.branches.branchID, log.table.outages)
+        (isVoter, isLeader, isLarge) = (log.isVoter, log.raft.isSettledLeader, log.pace.isLarge)
+        (self.settings, self.now) = (settings, now)
+    }
+}

@@ -1,0 +1,49 @@
+import ClusterCore
+import ClusterLog
+
+/// Decides when the control plane ticks: often while something changes, and seldom while the cluster is quiet.
+struct TickSchedule: Sendable {
+    /// For how long ticks stay at the short interval after a change of the members.
+    private static let quietAfterMilliseconds: UInt64 = 5000
+
+    private var ticking: Routine
+    /// True if the passage of time alone can change neither the ring nor the member list given to the log.
+    private(set) var areMembersSettled = false
+    private(set) var pauses: OwnPauses
+
+    init(now: Instant) { (ticking, pauses) = (Routine(due: now), OwnPauses(now: now)) }
+
+    var due: Instant { ticking.due }
+
+    func mayRun(at now: Instant) -> Bool { ticking.mayRun(at: now) }
+
+    /// Notes that the control thread runs. If it is late for a tick, it was paused.
+    mutating func noteCall(now: Instant) { pauses.noteCall(due: ticking.due, now: now) }
+
+    /// A tick has refreshed the ring and the log's members. Later ticks skip that if all members are well.
+    mutating func noteRefresh(_ cluster: borrowing ClusterState, isStopping: Bool) {
+        areMembersSettled = !isStopping && cluster.areAllWell
+    }
+
+    /// Schedules the next tick after one has run.
+    ///
+    /// - Parameter isBusy: whether an operation is in progress that needs frequent ticks.
+    mutating func scheduleNext(_ cluster: borrowing ClusterState, isStopping: Bool, isBusy: Bool, now: Instant) {
+        if !isStopping, !isBusy, now.milliseconds(since: cluster.peers.changedAt) >= Self.quietAfterMilliseconds {
+            ticking.repeats(after: cluster.configuration.quietTickMilliseconds, from: now)
+        } else {
+            ticking = Routine(due: Self.soon(cluster, isStopping: isStopping, now: now))
+        }
+    }
+
+    mutating func bringForward(_ cluster: borrowing ClusterState, isStopping: Bool, concernsMembers: Bool, now: Instant)
+    {
+        if concernsMembers { areMembersSettled = false }
+        ticking.bringForward(to: Self.soon(cluster, isStopping: isStopping, now: now))
+    }
+
+    /// Clients may wait for each step of a stop, and few nodes stop at a time, so a stop has the pace of a small cluster.
+    private static func soon(_ cluster: borrowing ClusterState, isStopping: Bool, now: Instant) -> Instant {
+        now.advanced(byMilliseconds: (isStopping ? ClusterPace() : cluster.log.pace).tickMilliseconds)
+    }
+}

@@ -1,0 +1,30 @@
+import ClusterCore
+import ClusterLog
+import Testing
+
+@testable import ClusterControl
+
+@Suite struct TickScheduleTests {
+    private func interval(at time: UInt64, isStopping: Bool = false, isBusy: Bool = false) -> UInt64 {
+        var ticks = TickSchedule(now: .at(0))
+        ticks.scheduleNext(.sample(), isStopping: isStopping, isBusy: isBusy, now: .at(time))
+        return ticks.due.milliseconds(since: .at(time))
+    }
+
+    @Test func `ticks slow down five seconds after a change of the members, unless the node is busy or stops`() {
+        let short = ClusterPace().tickMilliseconds
+        #expect(interval(at: 4999) == short)
+        #expect(interval(at: 5000) == ControlConfiguration().quietTickMilliseconds)
+        #expect(interval(at: 5000, isBusy: true) == short && interval(at: 5000, isStopping: true) == short)
+    }
+
+    @Test func `only an event about the members makes ticks refresh the ring again`() throws {
+        let node = try SoleNode()
+        var ticks = TickSchedule(now: .at(0))
+        ticks.noteRefresh(node.plane.cluster, isStopping: false)
+        ticks.bringForward(node.plane.cluster, isStopping: false, concernsMembers: false, now: .at(1))
+        #expect(ticks.areMembersSettled)
+        ticks.bringForward(node.plane.cluster, isStopping: false, concernsMembers: true, now: .at(1))
+        #expect(!ticks.areMembersSettled)
+    }
+}
