@@ -5,18 +5,15 @@ import Testing
 @testable import Membership
 
 @Suite struct `Cluster versions in gossip` {
-    /// One member at this version, and a node that has tried to join it with other settings.
+    /// One member at this version, and a node that has tried to join it.
     private func join(at version: ClusterVersion, supporting supported: ClusterVersion) -> GossipSimulator {
         var simulator = GossipSimulator(seed: 1)
         var configuration = MembershipConfiguration()
-        configuration.settings = "replicas=1 partition=auto"
         configuration.supportedVersion = max(version, .newest)
         simulator.start(simulator.add(seeds: [], configuration: configuration))
         simulator.call(0) { $0.setClusterVersion(version, now: $1, effects: &$2) }
-        configuration.settings = "replicas=2 partition=auto"
         configuration.supportedVersion = supported
         _ = simulator.add(seeds: [GossipSimulator.seed(0)], configuration: configuration)
-        simulator.edit(1) { $0.record.configurationHash = 7 }
         simulator.start(1)
         simulator.run(milliseconds: 1000)
         return simulator
@@ -47,16 +44,9 @@ import Testing
         #expect(simulator.allOthers(hold: 0) { $0.protocolVersion == 15 } && simulator.agrees(up: 3))
     }
 
-    @Test func `other settings are refused at version 1 only`() {
-        #expect(join(at: .first, supporting: .fourth).nodes[1].stopReason != nil)
-        let simulator = join(at: .second, supporting: .fourth)
-        #expect(simulator.agrees(up: 2))
-        #expect((0..<2).allSatisfy { simulator.eventCount(.configurationDiffers, at: $0) == 0 })
-    }
-
     @Test(arguments: [
-        (ClusterVersion.first, ClusterVersion.first, ClusterVersion.fourth), (.second, .third, .fourth),
-        (.fifth, .fourth, .fifth),
+        (ClusterVersion.fifth, ClusterVersion.first, ClusterVersion.fifth), (.fifth, .fourth, .fifth),
+        (.sixth, .fifth, .sixth),
     ])
     func `an old program is refused in words that name the version, and logged once`(
         version: ClusterVersion,
@@ -77,19 +67,19 @@ import Testing
         )
     }
 
-    @Test func `a node ends instead of joining a member of release 0_4`() {
+    @Test func `a node ends instead of joining a member of release 0_5`() {
         var simulator = GossipSimulator(seed: 1)
         var old = MembershipConfiguration()
-        old.supportedVersion = .third
+        old.supportedVersion = .fourth
         simulator.start(simulator.add(seeds: [], configuration: old))
         simulator.start(simulator.add(seeds: [GossipSimulator.seed(0)], configuration: MembershipConfiguration()))
         simulator.run(milliseconds: 1000)
         #expect(simulator.nodes.map(\.stopReason) == [nil, .memberTooOld(name: "n0", at: GossipSimulator.endpoint(0))])
     }
 
-    @Test func `a node forms no cluster with a seed of release 0_4, and logs why`() {
+    @Test func `a node forms no cluster with a seed of release 0_5, and logs why`() {
         var simulator = GossipSimulator(seed: 1)
-        for supported in [ClusterVersion.newest, .third] {
+        for supported in [ClusterVersion.newest, .fourth] {
             var configuration = MembershipConfiguration()
             configuration.supportedVersion = supported
             _ = simulator.add(seeds: [GossipSimulator.seed(0), GossipSimulator.seed(1)], configuration: configuration)
@@ -108,9 +98,9 @@ import Testing
         )
     }
 
-    @Test func `a refusal fits its field with the longest settings`() {
-        let detail = VersionRefusal.detail(required: .second, joinerSettings: String(repeating: "x", count: 200))
-        #expect(detail.utf8.count <= 200 && VersionRefusal.requiredVersion(in: detail) == .second)
+    @Test func `a refusal names its version, also behind the settings that release 0_6 repeats`() {
+        let detail = VersionRefusal.detail(required: .sixth)
+        for text in [detail, "replicas=1 " + detail] { #expect(VersionRefusal.requiredVersion(in: text) == .sixth) }
         for other in ["", "replicas=1", "cluster", "cluster version", "cluster version x"] {
             #expect(VersionRefusal.requiredVersion(in: other) == nil)
         }

@@ -125,9 +125,5 @@ import Testing
         var configuration = MembershipConfiguration()
         configuration.directTimeoutMilliseconds = 400
         #expect(throws: InvalidMembershipConfiguration.self) { try configuration.validate() }
-        #expect(
-            MembershipConfiguration.difference(own: "replicas=1 partition=auto", other: "replicas=2 partition=auto")
-                == "here replicas=1, there replicas=2"
-        )
     }
 }

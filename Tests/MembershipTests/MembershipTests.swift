@@ -180,27 +180,6 @@ private func shown(_ values: [Double]) -> String {
         #expect(seeking.contacts.first?.answer == .foreign(clusterName: "henge"))
     }
 
-    @Test func `a joiner with other settings stops and names the difference`() {
-        var simulator = GossipSimulator(seed: 10)
-        var configuration = MembershipConfiguration()
-        configuration.settings = "replicas=1 partition=auto"
-        _ = simulator.add(seeds: [], configuration: configuration)
-        configuration.settings = "replicas=2 partition=auto"
-        let joiner = simulator.add(seeds: [GossipSimulator.seed(0)], configuration: configuration)
-        simulator.edit(joiner) { $0.record.configurationHash = 7 }
-        simulator.start(0)
-        simulator.start(joiner)
-        simulator.run(milliseconds: 1000)
-        #expect(
-            simulator.nodes[joiner].stopReason
-                == .configurationDiffers(
-                    difference: "here replicas=2, there replicas=1",
-                    at: GossipSimulator.endpoint(0)
-                )
-        )
-        #expect(simulator.nodes[0].membership?.members.count == 1)
-    }
-
     @Test func `a state too large for datagrams comes over TCP`() {
         var configuration = MembershipConfiguration()
         configuration.stateDatagramsMax = 1

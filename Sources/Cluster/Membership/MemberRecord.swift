@@ -56,7 +56,7 @@ package struct MemberRecord: Hashable, Sendable {
     package var cluster: Endpoint
     /// The address of the admin port; it may be loopback.
     package var admin: Endpoint
-    /// Hash of the settings that must be equal on all nodes.
+    /// Unused, but part of the format and of the record's hash.
     package var configurationHash: UInt64
     package var protocolVersion: UInt16
     /// Memory that the node gives to items.

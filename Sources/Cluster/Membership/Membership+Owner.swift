@@ -56,15 +56,11 @@ extension Membership {
 
     /// Announces a graceful stop, so that the members need not detect it. This node remains a member and comes back
     /// with its next start. Keep calling `advance` and `receive` until `hasSaidFarewell`, or for a second.
-    package mutating func announceDown(
-        version: ClusterVersion = .first,
-        now: Instant,
-        effects: inout [MembershipEffect]
-    ) {
+    package mutating func announceDown(now: Instant, effects: inout [MembershipEffect]) {
         if view.stage == .seeking { view.stop() }
         guard view.stage == .joined else { return }
         view.editOwn { $0.liveness = .down }
-        if version >= .fifth { view.restate { $0.hasStopped = true } }
+        view.restate { $0.hasStopped = true }
         depart(now: now, effects: &effects)
     }
 

@@ -4,9 +4,6 @@ package import ClusterCore
 package struct MembershipConfiguration: Hashable, Sendable {
     /// The cluster's identity, at most 64 bytes. Nodes under another name are refused, never merged.
     package var clusterName = "henge"
-    /// The settings that must be equal on all nodes, as `key=value` separated by spaces, at most 200 bytes: a node that
-    /// is refused for another `configurationHash` names the difference from it.
-    package var settings = ""
     /// The newest cluster version that this node supports, 1 to 32.
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
@@ -147,7 +144,6 @@ package struct MembershipConfiguration: Hashable, Sendable {
             (1...32).contains(supportedVersion.number),
             "supportedVersion is 1 to 32, not \(supportedVersion)"
         )
-        try require(settings.utf8.count <= 200, "settings take at most 200 bytes, not \(settings.utf8.count)")
         try require(
             directTimeoutMilliseconds < probeEndMilliseconds,
             "directTimeout (\(directTimeoutMilliseconds) ms) must be shorter than probeEnd (\(probeEndMilliseconds) ms)"
@@ -193,16 +189,6 @@ package struct MembershipConfiguration: Hashable, Sendable {
                 && pullAnswersBurst > 0,
             "counts must be positive, healthMax at most 100, recordsMax above tombstonesMax"
         )
-    }
-
-    /// Describes the difference of two settings strings: the parts that only one of them has.
-    package static func difference(own: String, other: String) -> String {
-        let ownParts = own.split(separator: " ")
-        let otherParts = other.split(separator: " ")
-        let onlyOwn = ownParts.filter { !otherParts.contains($0) }.joined(separator: " ")
-        let onlyOther = otherParts.filter { !ownParts.contains($0) }.joined(separator: " ")
-        if onlyOwn.isEmpty && onlyOther.isEmpty { return "the listed settings are equal, but their hashes differ" }
-        return "here \(onlyOwn.isEmpty ? "nothing" : onlyOwn), there \(onlyOther.isEmpty ? "nothing" : onlyOther)"
     }
 }
 

@@ -38,8 +38,6 @@ package enum MembershipEvent: Hashable, Sendable {
     case rejectedCluster(name: String, at: Endpoint)
     /// A node has this cluster's name, but neither its seeds nor this node's name the other.
     case rejectedStranger(Stranger)
-    /// A node whose settings differ called, or answered.
-    case configurationDiffers(name: String, at: Endpoint, difference: String)
     /// A node was refused because a living member has its name.
     case rejectedName(String, at: Endpoint)
     /// A node was refused because its program does not support the cluster's version.
@@ -84,7 +82,6 @@ extension MembershipEvent {
         case forgotten
         case refutedOwn = "refuted-own"
         case rejectedCluster = "rejected-cluster"
-        case configurationDiffers = "configuration-differs"
         case rejectedName = "rejected-name"
         case rejectedVersion = "rejected-version"
         case damped
@@ -120,7 +117,6 @@ extension MembershipEvent {
         case .forgotten: .forgotten
         case .refutedOwn: .refutedOwn
         case .rejectedCluster, .rejectedStranger: .rejectedCluster
-        case .configurationDiffers: .configurationDiffers
         case .rejectedName: .rejectedName
         case .rejectedVersion: .rejectedVersion
         case .damped: .damped
@@ -150,11 +146,9 @@ package enum MembershipStopReason: Hashable, Sendable {
     case superseded
     /// A living member has this node's name.
     case nameTaken(String, by: NodeID, at: Endpoint)
-    /// The settings that must be equal are not.
-    case configurationDiffers(difference: String, at: Endpoint)
     /// The cluster runs a version that this program does not support.
     case versionUnsupported(required: ClusterVersion, supported: ClusterVersion, at: Endpoint)
-    /// A member runs a program from before `ClusterVersion.oldestMember`.
+    /// A member runs a program from before `ClusterVersion.oldest`.
     case memberTooOld(name: String, at: Endpoint)
     /// The cluster has forgotten this node in this generation; a restart comes back as a new one.
     case forgotten
@@ -173,8 +167,6 @@ extension MembershipStopReason: CustomStringConvertible {
             the name \(name) is in use by the running member \(id) at \(endpoint): choose another name, or remove \
             that member with 'henge forget' first
             """
-        case .configurationDiffers(let difference, let endpoint):
-            "settings that must match on all nodes differ from those at \(endpoint): \(difference)"
         case .versionUnsupported(let required, let supported, let endpoint):
             """
             the cluster at \(endpoint) needs cluster version \(required), and this henge program supports only up to \
@@ -182,8 +174,8 @@ extension MembershipStopReason: CustomStringConvertible {
             """
         case .memberTooOld(let name, let endpoint):
             """
-            the member \(name) at \(endpoint) runs a release before 0.5, with which this program cannot share a \
-            cluster: upgrade all members to 0.5 first, or stop all of them and start them with this program
+            the member \(name) at \(endpoint) runs a release before 0.6, with which this program cannot share a \
+            cluster: upgrade all members to 0.6 and finalize first, or stop all of them and start them with this program
             """
         case .forgotten:
             "this node was removed from the cluster (forgotten or drained): restart it to rejoin"
@@ -208,7 +200,7 @@ package struct MembershipSeeking: Hashable, Sendable {
         case unresolved
         case silent
         case itself
-        /// Seeks as well. `agrees`: same list, same settings, and it sees this node.
+        /// Seeks as well. `agrees`: same list, and it sees this node.
         case seeking(name: String, agrees: Bool)
         case joined(name: String)
         case foreign(clusterName: String)

@@ -235,11 +235,6 @@ package final class EventLog: Sendable {
                 "rejected a node from another cluster",
                 metadata: ["cluster-name": "\(name)", "endpoint": "\(endpoint)"]
             )
-        case .configurationDiffers(let name, let endpoint, let difference):
-            logger.error(
-                "settings that must match on all nodes differ",
-                metadata: ["member": "\(name)", "endpoint": "\(endpoint)", "difference": "\(difference)"]
-            )
         case .rejectedName(let name, let endpoint):
             logger.warning(
                 "rejected a node: its name is already in use",

@@ -158,8 +158,6 @@ extension EventReport {
                 \(name) at \(endpoint) was refused: it supports cluster version \(supported), members need \
                 \(required); upgrade that node
                 """
-        case .configurationDiffers(let name, let endpoint, let difference):
-            detail = "\(name) at \(endpoint): \(difference)"
         case .datagramsBlocked(let name, let endpoint), .datagramsPass(let name, let endpoint):
             member = name
             detail = "at \(endpoint)"

@@ -130,7 +130,7 @@ extension GossipCampaign {
         switch reason {
         case .clone, .superseded: isCollision = true
         case .forgotten: isCollision = false
-        case .nameTaken, .configurationDiffers, .versionUnsupported, .memberTooOld: isCollision = false
+        case .nameTaken, .versionUnsupported, .memberTooOld: isCollision = false
         }
         if restored.contains(index), isCollision || reason == .forgotten {
             // The operator restarts it with a generation above any seen so far.

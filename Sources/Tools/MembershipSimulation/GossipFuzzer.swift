@@ -44,9 +44,9 @@ package struct GossipFuzzer {
         simulator.captureInterval = 1
         simulator.capturesMax = 4096
         for _ in 0..<3 { _ = simulator.add(seeds: [GossipSimulator.seed(0)], configuration: configuration) }
-        // These three have a different cluster name, different settings and a duplicate node name.
+        // These three have a different cluster name, a program that is too old and a duplicate node name.
         simulator.edit(5) { $0.configuration.clusterName = "other" }
-        simulator.edit(6) { $0.record.configurationHash = 7 }
+        simulator.edit(6) { $0.configuration.supportedVersion = .fourth }
         simulator.edit(7) { $0.record.name = "n1" }
         simulator.run(milliseconds: 3000)
         for index in 5..<8 { simulator.start(index) }

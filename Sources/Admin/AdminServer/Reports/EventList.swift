@@ -79,7 +79,7 @@ package struct EventReport: Codable, Hashable, Sendable {
     /// Milliseconds since 1970 by the node's clock.
     package var unixMilliseconds: UInt64
     /// `joined`, `suspected`, `refuted`, `down`, `left`, `forgotten`, `refuted-own`, `stalled`, `rejected-cluster`,
-    /// `rejected-name`, `configuration-differs`, `keys-changed`, `udp-blocked`, `udp-passes`, `stopped`, `restarted`,
+    /// `rejected-name`, `keys-changed`, `udp-blocked`, `udp-passes`, `stopped`, `restarted`,
     /// `rejected-version`, `drain-began` or `drain-ended`, among others; later versions may have more.
     package var type: String
     /// The name of the member that it is about; nil where it is about the node itself or a non-member.

@@ -17,7 +17,7 @@ struct BootstrapQuorum {
         var result: [MemberRecord] = []
         for contact in contacts.contacts where byMemory || contact.isSeed {
             guard !contact.isSelf, let answer = freshAnswer(of: contact), answer.seesMe, !answer.joined,
-                view.isCompatible(answer.record), answer.supportedVersion >= view.clusterVersion,
+                answer.supportedVersion >= view.clusterVersion,
                 byMemory || answer.seedListHash == listHash, !result.contains(where: { $0.id == answer.record.id })
             else { continue }
             result.append(answer.record)
@@ -52,10 +52,7 @@ struct BootstrapQuorum {
         let listHash = contacts.listHash
         guard isPatienceOver || haveAllAnswered({ $0.seesMe || $0.seedListHash != listHash }) else { return false }
         return configuration.hasQuorumAlone
-            || contacts.contacts.contains { contact in
-                guard !contact.isSelf, let answer = freshAnswer(of: contact) else { return false }
-                return view.isCompatible(answer.record)
-            }
+            || contacts.contacts.contains { !$0.isSelf && freshAnswer(of: $0) != nil }
     }
 
     private func haveAllAnswered(_ condition: (SeedAnswer) -> Bool) -> Bool {

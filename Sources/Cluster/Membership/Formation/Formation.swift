@@ -3,8 +3,8 @@ import ClusterCore
 /// Finds this node's cluster or forms one, with no node in charge. It sends all hellos.
 ///
 /// A node sends a hello to every seed and every peer that it remembers. If one that answers is part of a cluster, the node
-/// pulls its state and is part of it too. If none is, and all nodes of the list answer each other with the same list and
-/// the same settings, the node declares itself `up` and asks the others to do likewise. A silent seed may be a member of a
+/// pulls its state and is part of it too. If none is, and all nodes of the list answer each other with the same list,
+/// the node declares itself `up` and asks the others to do likewise. A silent seed may be a member of a
 /// cluster that is out of reach, so a blank node waits for it indefinitely: two clusters under one name are worse than
 /// none. A node that is not in the list only joins.
 ///
@@ -145,7 +145,7 @@ struct Formation: Sendable {
             hash: view.gossipedHash,
             seedListHash: contacts.listHash,
             clusterName: configuration.clusterName,
-            settings: configuration.settings,
+            settings: "",
             record: view.own,
             affiliation: strangerFilter.affiliation(for: endpoint, contacts: contacts)
         )
@@ -299,21 +299,19 @@ struct Formation: Sendable {
             // Of two seeking nodes with one name, the lower id keeps it. A running cluster sends its own refusal.
             return .stop(.nameTaken(sender.name, by: sender.id, at: endpoint))
         }
-        if view.isCompatible(sender) {
-            if hello.wasMember { bootstrap.noteFormerMember(at: sender.cluster, now: now) }
-            if hello.joined { bootstrap.noteMember(at: sender.cluster, now: now) }
-        }
-        guard hello.supportedVersion >= .oldestMember else {
+        if hello.wasMember { bootstrap.noteFormerMember(at: sender.cluster, now: now) }
+        if hello.joined { bootstrap.noteMember(at: sender.cluster, now: now) }
+        guard hello.supportedVersion >= .oldest else {
             return avoidOldProgram(received, view: view, now: now, output: &output)
         }
         if !received.isReply {
             contacts.noteCall(hello, at: endpoint, now: now)
             let isSeen = contacts.hasAnswer(from: sender.id)
             if hello.nonce != 0 { reply(to: received, seesReceiver: isSeen, view: view, output: &output) }
-        } else if contacts.noteReply(hello, isStreamed: received.isStreamed, now: now) {
-            received.logDifference(from: configuration.settings, view: view, output: &output)
+        } else {
+            contacts.noteReply(hello, isStreamed: received.isStreamed, now: now)
         }
-        if hello.joined, view.isCompatible(sender), !joinPull.isOpen {
+        if hello.joined, !joinPull.isOpen {
             // Only a reply admits this node. A member's own hello is just an invitation to ask for admission.
             if received.isReply {
                 joinPull.begin(from: sender.id, at: endpoint, now: now, using: &numbers, output: &output)
@@ -353,8 +351,7 @@ struct Formation: Sendable {
     func receiveForm(generation: UInt64, from sender: NodeID, view: MemberView, now: Instant) -> Action? {
         guard view.stage == .seeking, generation == view.own.generation, !joinPull.isOpen,
             !bootstrap.isIDInUse(at: now),
-            let founder = contacts.contacts.first(where: { $0.answer?.record.id == sender })?.answer?.record,
-            view.isCompatible(founder)
+            let founder = contacts.contacts.first(where: { $0.answer?.record.id == sender })?.answer?.record
         else { return nil }
         let others = quorum(view: view, now: now).agreeing
         return .bootstrap(with: others.contains { $0.id == sender } ? others : others + [founder])
@@ -377,13 +374,9 @@ struct Formation: Sendable {
         guard view.stage == .seeking, contacts.isOwn(nonce: refusal.nonce) else { return nil }
         switch refusal.reason {
         case .configuration:
-            if let required = VersionRefusal.requiredVersion(in: refusal.detail) {
-                return .stop(
-                    .versionUnsupported(required: required, supported: configuration.supportedVersion, at: endpoint)
-                )
+            return VersionRefusal.requiredVersion(in: refusal.detail).map {
+                .stop(.versionUnsupported(required: $0, supported: configuration.supportedVersion, at: endpoint))
             }
-            let difference = MembershipConfiguration.difference(own: configuration.settings, other: refusal.detail)
-            return .stop(.configurationDiffers(difference: difference, at: endpoint))
         case .nameTaken:
             return .stop(.nameTaken(view.own.name, by: refusal.holder, at: Endpoint(refusal.detail) ?? endpoint))
         case .forgotten: return .stop(.forgotten)
@@ -422,7 +415,7 @@ struct Formation: Sendable {
         contacts.noteMember(nonce: hello.nonce, name: hello.record.name)
     }
 
-    /// Whether the sender's program and settings allow it in this member's cluster. If not, it is refused here.
+    /// Whether the sender's program allows it in this member's cluster. If not, it is refused here.
     mutating func admitsProgram(
         _ received: ReceivedHello,
         view: MemberView,
@@ -430,13 +423,13 @@ struct Formation: Sendable {
         output: inout MembershipOutput
     ) -> Bool {
         let required = view.clusterVersion.requiredOfMembers
-        if received.hello.supportedVersion < (received.hello.joined ? .oldestMember : required) {
+        if received.hello.supportedVersion < (received.hello.joined ? .oldest : required) {
             logOldProgram(received, view: view, now: now, output: &output)
-            let detail = VersionRefusal.detail(required: required, joinerSettings: received.hello.settings)
+            let detail = VersionRefusal.detail(required: required)
             received.refuse(.configuration, detail: detail, holder: view.own.id, output: &output)
             return false
         }
-        return received.passesComparison(with: configuration.settings, view: view, output: &output)
+        return true
     }
 
     private mutating func logOldProgram(

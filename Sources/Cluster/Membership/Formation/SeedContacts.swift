@@ -198,9 +198,9 @@ struct SeedContacts: Sendable {
     /// Whether a contact has answered with this id.
     func hasAnswer(from id: NodeID) -> Bool { contacts.contains { $0.answer?.record.id == id } }
 
-    /// Stores the reply to a contact's hello. Returns whether it shows a new node or generation at that contact.
-    mutating func noteReply(_ hello: GossipHello, isStreamed: Bool, now: Instant) -> Bool {
-        guard let index = contacts.firstIndex(where: { $0.nonce == hello.nonce }) else { return false }
+    /// Stores the reply to a contact's hello.
+    mutating func noteReply(_ hello: GossipHello, isStreamed: Bool, now: Instant) {
+        guard let index = contacts.firstIndex(where: { $0.nonce == hello.nonce }) else { return }
         let known = contacts[index].answer?.record
         contacts[index].foreignCluster = nil
         contacts[index].answer = SeedAnswer(
@@ -212,12 +212,11 @@ struct SeedContacts: Sendable {
             supportedVersion: hello.supportedVersion,
             isStreamed: isStreamed
         )
-        guard known?.id != hello.record.id || known?.generation != hello.record.generation else { return false }
+        guard known?.id != hello.record.id || known?.generation != hello.record.generation else { return }
         // The sender must learn at once that its hello arrived, and the others that the resolved seed list has changed.
         for other in contacts.indices where contacts[other].answer != nil {
             contacts[other].nextTry = min(contacts[other].nextTry, now.advanced(byMilliseconds: 10))
         }
-        return true
     }
 
     /// Records an incoming hello, which shows the sender's view. Only a reply proves that this node reaches it.

@@ -6,8 +6,8 @@ import ClusterCore
 /// two has evidence that they belong together: it knows the other's id, both have the same cluster id, or the seeds show it
 /// (`SeedEvidence`). A seed's name counts only by a lookup that began after the other node was first heard at that address.
 ///
-/// Each hello carries the sender's evidence and decision (`GossipAffiliation`). Release 0.4 sends none, and merges with
-/// whoever calls it, so its hellos are always accepted.
+/// Each hello carries the sender's evidence and decision (`GossipAffiliation`). One without them passes here, and is
+/// then refused for its version.
 struct StrangerFilter: Sendable {
     /// A hello that must have no effect on the membership, because the two nodes have not accepted each other.
     struct Objection {

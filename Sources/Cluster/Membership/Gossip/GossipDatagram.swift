@@ -102,16 +102,16 @@ package struct GossipHello: Hashable, Sendable {
     /// The sender was a member of a cluster before its present start.
     package var wasMember = false
     /// The newest cluster version that the sender supports, 1 to 32.
-    package var supportedVersion = ClusterVersion.first
+    package var supportedVersion = ClusterVersion.oldest
     /// The sender's membership hash; 0 while it seeks.
     package var hash: UInt64
     /// Hash of the sender's list of seeds, resolved and de-duplicated; 0 where it has none.
     package var seedListHash: UInt64
     package var clusterName: String
-    /// The settings that must be equal on all nodes, as readable text.
+    /// Unused, but part of the format.
     package var settings: String
     package var record: MemberRecord
-    /// Release 0.4 sends none, and skips it.
+    /// Nil from a program that is too old.
     package var affiliation: GossipAffiliation?
 }
 
@@ -144,7 +144,7 @@ package struct GossipRefusal: Hashable, Sendable {
     /// The nonce of the refused hello.
     package var nonce: UInt32
     package var reason: Reason
-    /// The name of the refusing cluster for `foreignCluster`, its settings for `configuration`, the address of the node
+    /// The name of the refusing cluster for `foreignCluster`, a `VersionRefusal` for `configuration`, the address of the node
     /// that has the name for `nameTaken`.
     package var detail: String
     /// The node that has the name, for `nameTaken`.

@@ -125,8 +125,7 @@ extension ControlPlane {
         case .restart: call.effects.append(.restart(KeptRoutes(log.table)))
         case .stopServing(let isLeaving):
             carryOut(.stepBack, &call)
-            let version = clusterVersion
-            withMembership(&call) { $0.announceEnd(isLeaving: isLeaving, version: version, now: $1, effects: &$2) }
+            withMembership(&call) { $0.announceEnd(isLeaving: isLeaving, now: $1, effects: &$2) }
         case .finish: call.effects.append(.finished)
         }
     }

@@ -24,12 +24,11 @@ extension Membership {
     }
 
     /// Announces that this node has stopped serving: a drained node has left the cluster, and any other is down.
-    mutating func announceEnd(isLeaving: Bool, version: ClusterVersion, now: Instant, effects: inout [MembershipEffect])
-    {
+    mutating func announceEnd(isLeaving: Bool, now: Instant, effects: inout [MembershipEffect]) {
         if isLeaving {
             setLifecycle(.left, now: now, effects: &effects)
         } else {
-            announceDown(version: version, now: now, effects: &effects)
+            announceDown(now: now, effects: &effects)
         }
     }
 
