@@ -94,8 +94,11 @@ import Testing
                 try #require(steps < 1000, "seed \(seed)")
                 steps += 1
                 let key = keys[Int.random(in: 0..<keys.count, using: &random)]
+                let choice = Int.random(in: 0..<6, using: &random)
+                // A flush right after another would change nothing, and wait for nobody.
+                if choice == 2 { cluster.request(0, .set, key, "flushed") }
                 let result =
-                    switch Int.random(in: 0..<6, using: &random) {
+                    switch choice {
                     case 0: cluster.request(0, .delete, key)
                     case 1: cluster.request(0, .set, key, "b\(steps)")
                     case 2: cluster.request(0, .flush, [])
@@ -104,7 +107,7 @@ import Testing
                 let isRequired = cluster.look(0) { $0.replicas(of: cluster.slice) } == [PeerNumber(2)]
                 // A delete that finds a tombstone writes nothing.
                 let isWrite = result != .later && result != .done(.notFound, [])
-                #expect((result == .pending) == (isWrite && isRequired), "seed \(seed)")
+                #expect((result == .pending) == (isWrite && isRequired), "seed \(seed): \(result)")
                 if !cluster.network.isEmpty { try cluster.deliver(cluster.network.removeFirst()) }
             }
             try cluster.run()
