@@ -334,10 +334,12 @@ extension DoctorCheck {
         }
         let others = differences.filter { $0.group.file == nil }
         if others.isEmpty { return }
-        let difference = MembershipConfiguration.difference(
-            own: others.flatMap(\.here).joined(separator: " "),
-            other: others.flatMap(\.there).joined(separator: " ")
-        )
+        func only(_ own: [String], notIn other: [String]) -> String {
+            let words = own.filter { !other.contains($0) }
+            return words.isEmpty ? "nothing" : words.joined(separator: " ")
+        }
+        let (here, there) = (others.flatMap(\.here), others.flatMap(\.there))
+        let difference = "here \(only(here, notIn: there)), there \(only(there, notIn: here))"
         note(
             """
             \(name)'s settings differ from \(own.name)'s: \(difference): use the same settings on all nodes, then \
