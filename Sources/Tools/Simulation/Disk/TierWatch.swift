@@ -42,12 +42,12 @@ extension World {
         }
     }
 
-    /// Whether another in-sync node has the item, and the process should fetch it.
+    /// Whether another in-sync node has the item, and the process should fetch it. P3 does not cover a second failing disk.
     private func hasHealthyCopy(of hash: UInt64, for process: Process) -> Bool {
         let slice = Slice.index(of: hash)
         return !options.isUnrepaired
             && runningMembers.contains { other in
-                other !== process
+                other !== process && other.disk?.disk.hasTrouble(since: time) != true
                     && process.control.cluster.isInSync(other.control.topology.ownNodeGeneration, in: slice)
                     && other.shards.withShard(other.shards.index(of: slice)) { shard in
                         shard.store.hasItem(hash: hash, now: now(other))
