@@ -286,6 +286,11 @@ import Testing
         worker.respond(second, .forgotten)
         #expect(client.take() == "SERVER_ERROR a node was lost; the command may have taken effect\r\n")
         #expect(worker.plane.counters.ambiguous == 1)
+        if command.hasPrefix("delete") {
+            // It is kept, and runs before its key is served again.
+            worker.pass(200)
+            worker.respond(try #require(try worker.takeForwarded().first), .deleted)
+        }
         client.send(command)
         let other = try #require(try worker.takeForwarded().first)
         #expect(other.requestID != first.requestID && other.requestID != 0 && other.ageMilliseconds == 0)
