@@ -193,10 +193,11 @@ class PackageTest(ClusterTest):
         self.assertIn("henge.service still runs the old version", said)
         self.assertEqual(machine.said("readlink", f"/proc/{process}/exe"), "/usr/bin/henge (deleted)")
 
-        # A node that does not know hot restarts is stopped and started.
+        # So does a node that fails the check of its restart.
         stranger.write_text('#!/bin/sh\n[ "$1" != restart ] || exit 1\nexec /usr/bin/henge "$@"\n')
-        machine.said("dpkg", "--install", f"/root/{self.packages[1].name}")
-        self.assertNotEqual(show("MainPID"), process)
+        said = machine.said("dpkg", "--install", f"/root/{self.packages[1].name}")
+        self.assertIn("henge.service still runs the old version", said)
+        self.assertEqual(show("MainPID"), process)
         self.assertEqual((show("ActiveState"), show("Result")), ("active", "success"))
         stranger.unlink()
 
