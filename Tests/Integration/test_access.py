@@ -172,7 +172,10 @@ class ClientPortTest(Host):
 
     @support.long
     def test_an_upgrade_from_0_6_keeps_the_clients_of_other_hosts(self) -> None:
-        for settings, login, is_refused in (("zone = 'a'\n", None, True), (self.with_users(), ("shop", PASSWORD), False)):
+        for settings, login, is_refused in (
+            ("zone = 'a'\n", None, True),
+            (self.with_users(), ("shop", PASSWORD), False),
+        ):
             node = self.node(settings, program=released_program("0.6"))
             client = self.talk(REMOTE, login)
             self.assertEqual(client.set("card", "1"), "STORED")

@@ -379,7 +379,16 @@ class SourcesTest(BridgeCase):
         old, node = self.start_old().address, self.start_node("--users-file", str(users))
         login = ("--henge-login-file", self.login_file("shop"))
         places = ("--listen", f"{nodes.HOST}:{ports.free(1)[0]}", "--old", text_of(old), "--henge", text_of(node))
-        command = [support.henge, "bridge", "serve", *places, "--data-dir", self.files / "b", "--keep-after-crash", "--new"]
+        command = [
+            support.henge,
+            "bridge",
+            "serve",
+            *places,
+            "--data-dir",
+            self.files / "b",
+            "--keep-after-crash",
+            "--new",
+        ]
         done = subprocess.run([*command, *login], capture_output=True, text=True, timeout=20)
         self.assertEqual(done.returncode, 2, done.stderr)
         self.assertIn("henge user add default", done.stderr)

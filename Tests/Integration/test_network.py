@@ -113,10 +113,10 @@ class NetworkFaultTest(NetworkTest):
     def test_a_split_pair_serves_on_one_side_only(self) -> None:
         cluster = self.cluster(2)
         checker, keys = self.filled(cluster, 200)
+        voter = cluster.status("n1")["leader"]
         cluster.network.split(["n1"], ["n2"])
         for name, other in (("n1", "n2"), ("n2", "n1")):
             self.wait_down(cluster, {other}, [name])
-        (voter,) = (member["name"] for member in cluster.status("n1")["members"] if member.get("voter"))
         other = "n2" if voter == "n1" else "n1"
         cluster.wait_ready([voter])
         # Under the policy 'available', the other node would begin to serve after 3 s.

@@ -7,9 +7,9 @@ import re
 import shlex
 import subprocess
 import tempfile
+import tomllib
 import unittest
 
-import tomllib
 from documents import TOP
 
 SIMULATOR = """#!/bin/sh

@@ -319,7 +319,11 @@ class InstallTest(Directories):
         (self.host / "notes").touch()
         (self.host / "notes").chmod(0o644)
         with self.unchanged(self.top):
-            for bundle, group, words in (("shop", "no such\x1b", "no group"), ("shop", "", "no group"), ("node", "0", "nodes'")):
+            for bundle, group, words in (
+                ("shop", "no such\x1b", "no group"),
+                ("shop", "", "no group"),
+                ("node", "0", "nodes'"),
+            ):
                 said = self.install(f"{bundle}.bundle", "--socket-group", group, code=2)
                 self.assertRegex(said, rf"\Ahenge: --socket-group[^\n\x1b]+{words}[^\n\x1b]+\n\Z")
         self.install("shop.bundle")

@@ -48,9 +48,12 @@ class SetupUpgradeTest(Running):
 
     def set_up_all(self) -> str:
         said = [
-            self.installed("setup", self.source / "node.bundle", "-d", host, "--node", host, "--detach") for host in HOSTS
+            self.installed("setup", self.source / "node.bundle", "-d", host, "--node", host, "--detach")
+            for host in HOSTS
         ]
-        return "".join(said + [self.installed("setup", self.source / f"{name}.bundle", "-d", "web") for name in GATEWAYS])
+        return "".join(
+            said + [self.installed("setup", self.source / f"{name}.bundle", "-d", "web") for name in GATEWAYS]
+        )
 
     def roll_to(self, program: str) -> None:
         self.replace_program(program)

@@ -72,7 +72,7 @@ class StatusAdviceTest(ClusterTest):
         cluster.start("n1")
         cluster.start("n2")
         for via in ("n1", "n2"):
-            soon(f"the advice at {via}", lambda via=via: re.search(r"start\s+n3", cluster.run("status", via=via).stdout))
+            soon("the advice", lambda via=via: re.search(r"start\s+n3", cluster.run("status", via=via).stdout))
             self.assertEqual(cluster.run("status", via=via).returncode, 3)
         cluster.start("n3")
         cluster.wait_ready()

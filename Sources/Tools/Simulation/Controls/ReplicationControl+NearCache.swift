@@ -21,7 +21,8 @@ extension ReplicationControl {
             NodeRules(.without(\.validatesPrimaries)),
             breaks: .nothingStale,
             in: quietGateways
-                + "; addCluster 1; run 3000; setGatewaySeeds n1 n4; restartGateways; run 1000; nearRace otherCluster"
+                + "; addCluster 2; run 3000; pause n4; pause n5; setGatewaySeeds n1 n4 n5; restartGateways; run 4000;"
+                + " resume n4; resume n5; run 4000; nearRace otherCluster"
         ),
         ReplicationControl(
             "validatesPlainReadsOnly",

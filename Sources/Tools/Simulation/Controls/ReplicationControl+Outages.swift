@@ -97,8 +97,8 @@ extension ReplicationControl {
             NodeRules(cluster: .without(\.keptStoresCountAsMemory)),
             breaks: .noNeedlessFlush,
             in:
-                "nodes=3 clients=1; run 500; saveOnStop; stop n2; awaitEnd n2 30000; stop n3; awaitEnd n3 30000; run 6000;"
-                + " start n2; start n3; run 3000"
+                "nodes=3 clients=1; run 500; saveOnStop; pause n1; stop n2; stop n3; awaitEnd n2 60000; awaitEnd n3 60000;"
+                + " resume n1; run 6000; start n2; start n3; run 3000"
         ),
     ]
 }

@@ -142,13 +142,13 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             in: "nodes=3 replicas=1 clients=40; cut n1 n2; run 200; crash n1; run 1500"
         ),
-        // Most of these writes would also be refused as overtaken.
+        // Most of these writes would also be refused as overtaken. The cut ends before a relay replaces the link.
         ReplicationControl(
             "lateWritesRefused",
             NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 takesOvertaken=true clients=200 keys=24 seed=24; cut n3 n1; run 100; drain n1; run 700; undrain n1; run 1200; heal; run 500"
+                "nodes=4 replicas=1 takesOvertaken=true clients=200 keys=24 seed=1; cut n3 n1; run 10; drain n1; run 300; undrain n1; run 500; heal; run 500"
         ),
         // Overtaken writes are taken, as in `lateWritesRefused`.
         ReplicationControl(

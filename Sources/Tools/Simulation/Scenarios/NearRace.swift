@@ -122,7 +122,7 @@ struct NearRaceScript {
         else {
             return world.fail(
                 .setUp,
-                "'nearRace otherCluster' needs 'addCluster 1', and that node among the gateways' seeds"
+                "'nearRace otherCluster' needs 'addCluster', and its nodes as most of the gateways' seeds"
             )
         }
         // Each writes when its own clock has that time.
