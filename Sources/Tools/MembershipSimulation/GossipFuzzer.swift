@@ -114,6 +114,8 @@ package struct GossipFuzzer {
         }
         _ = try? MemberRecord(encoded: bytes)
         let index = Int.random(in: 0..<5, using: &random)
+        // Nothing reads them, and they would count as the product's memory.
+        simulator.edit(index) { $0.events.removeAll() }
         if simulator.nodes[index].stopReason != nil {
             counts.stops += 1
             simulator.crash(index)
