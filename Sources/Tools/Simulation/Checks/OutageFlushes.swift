@@ -39,8 +39,8 @@ extension World {
         guard !isSplit, !monitor.isLogLost, monitor.olderClusterID == nil else { return nil }
         let reachable = network.isUsual ? runningMembers.filter { !$0.isPaused } : []
         let survivors = reachable.filter(\.hasHadLease)
-        // Only a node that has served knows how short the outage was.
-        if time - outageFlushes.servedAt < Self.flushableNanosecondsMin, !survivors.isEmpty {
+        // Only a node that has served knows how short the outage was, and one that stops is not asked.
+        if time - outageFlushes.servedAt < Self.flushableNanosecondsMin, !survivors.allSatisfy(\.wasToldToStop) {
             return "a member served at \(History.milliseconds(outageFlushes.servedAt)) ms"
         }
         guard options.load.afterOutage == .auto else { return nil }
