@@ -56,7 +56,8 @@ import Testing
     @Test(arguments: [
         "Data/CacheNode", "Control/ClusterControl", "Node/NodeAdmin", "Node/NodeRuntime", "Node/Persistence",
         "Node/Restarts", "Node/Startup", "Node/henge", "Store/CacheStore", "Data/Bridge", "Node/BridgeRuntime",
-        "Cluster/Membership", "Cluster/ClusterLog", "Cluster/HashRing", "Cluster/Leases", "Cluster/Raft", "Cluster/SliceTable",
+        "Cluster/Membership", "Cluster/ClusterLog", "Cluster/HashRing", "Cluster/Leases", "Cluster/Raft",
+        "Cluster/SliceTable",
     ])
     func `no type shares more than ten mutable properties with other files`(_ target: String) throws {
         let all = declarations(in: try SourceTree.swiftFiles("Sources/\(target)").flatMap(\.lines))
