@@ -222,6 +222,27 @@ import Testing
         #expect(cluster.request(0, .get, key) == .done(.hit, Array((isOff ? "2" : "1").utf8)))
     }
 
+    @Test func `a meta get is sent again if its win may have been forgotten while its retry was under way`() {
+        var replication = ReplicationConfiguration()
+        replication.requestsKnownMax = 2
+        let cluster = TestCluster(1, configuration: replication)
+        cluster.start([0])
+        cluster.pass(1000)
+        cluster.request(0, .metaGet, Keys.all[0], options: .creates, requestID: 7)
+        cluster.pass(100)
+        let sentAt = cluster.context.steadyMilliseconds
+        cluster.pass(400)
+        for requestID: UInt64 in [8, 9, 10] { cluster.request(0, .set, Keys.all[1], "1", requestID: requestID) }
+        cluster.pass(200)
+        let refusal = Keys.all[0].withUnsafeBytes { key in
+            var retry = RequestFrame(id: 1, epoch: 0, verb: .metaGet, key: key)
+            retry.parameters.options = .creates
+            (retry.requestID, retry.ageMilliseconds, retry.sentAt) = (7, 101, sentAt)
+            return cluster.look(0) { $0.refusal(of: retry, hash: KeyHash.hash(key), cluster.context) }
+        }
+        #expect(refusal == .overtaken)
+    }
+
     @Test func `a retry that was never executed is executed, also on a new connection`() throws {
         let rig = Rig(isForwarded: true)
         rig.coordinator.plane.closureProbe = nil

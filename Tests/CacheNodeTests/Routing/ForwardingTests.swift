@@ -305,6 +305,9 @@ import Testing
         worker.pass(30)
         worker.disconnect(2)
         worker.connect(2)
+        // The primary needs the time on the way to tell whether it would still know the winner of a new item.
+        let (_, body, _) = try #require(try Frame.next(in: worker.turn.bytes.bytes))
+        #expect(try (RequestFrame(body).sentAt != 0) == command.contains("N60"))
         let second = try #require(try worker.takeForwarded().first)
         #expect(first.requestID != 0 && second.requestID == first.requestID && second.ageMilliseconds > 30)
         worker.respond(second, .unknown)

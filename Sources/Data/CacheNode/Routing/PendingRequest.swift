@@ -122,7 +122,8 @@ struct PendingRequest<Tag> {
     /// Whether `frame` is not what the primary is to get, because it lacks a time or the substitute.
     @inline(__always)
     var needsCurrentFrame: Bool {
-        if case .execute = substitute { isKept || verb == .discard || (mayBeDone && isNonIdempotent) } else { true }
+        guard case .execute = substitute else { return true }
+        return isKept || verb == .discard || (mayBeDone && decodedFrame.dependsOnFirstAttempt)
     }
 
     /// The request as it is to be executed now. A substitute keeps the request id, so a primary that has executed the write

@@ -52,7 +52,7 @@ enum LateWrite {
         _ context: Context
     ) -> LateWrite? {
         let (slice, now, delay) = (Slice.index(of: hash), context.now, frame.delay(context))
-        let isRetry = frame.ageMilliseconds > 0 && frame.isNonIdempotent
+        let isRetry = frame.ageMilliseconds > 0 && frame.dependsOnFirstAttempt
         guard core.serves(slice) else { return nil }
         if isRetry {
             guard core.requests.find(frame.requestID, slice: slice) == nil else { return nil }
@@ -98,6 +98,10 @@ enum LateWrite {
 }
 
 extension RequestFrame {
+    /// Whether a retry goes wrong if its first attempt was executed and is forgotten. A meta get that has created its item
+    /// would be told that another client has won.
+    var dependsOnFirstAttempt: Bool { isNonIdempotent || parameters.options.contains(.creates) }
+
     /// For how many milliseconds at most the frame has been on its way, if it has ages.
     func delay(_ context: Context) -> UInt64 {
         sentAt == 0 ? 0 : context.steadyMilliseconds - min(context.steadyMilliseconds, sentAt)
