@@ -42,9 +42,11 @@ class OutageTest(ClusterTest):
         """Until a new connection gets a prompt miss for everything that `store_probes` has stored."""
 
         def misses_promptly() -> bool:
-            with contextlib.closing(Talk(address)) as talk:
+            # A node closes the connection if it loses its lease while it prepares the reply.
+            with contextlib.closing(Talk(address)) as talk, contextlib.suppress(EOFError):
                 talk.socket.settimeout(PROMPT_SECONDS)
                 return talk.ask(f"get {' '.join(KEYS)}", end="END") == "END"
+            return False
 
         TimeLimit(DETECTION_SECONDS, cluster.process_ids().values).wait("prompt misses", misses_promptly)
 

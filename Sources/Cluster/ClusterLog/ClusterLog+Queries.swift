@@ -197,7 +197,9 @@ extension ClusterLog {
     package func obstacle(now: Instant) -> LogObstacle? {
         if survey.hasFork(now: now) { return .forked }
         if survey.isStuck, !mayBranch, survey.showsLoss(of: raft, own: id) { return .lost }
-        return (applied.index > 0 && isLed) || !survey.withQuorum(now: now).isEmpty ? .electing : nil
+        // After a restart, the applied entries may name a voter that has long passed on its vote.
+        let isHeard = applied.index > 0 && isLed && knownVoters.isQuorum { $0 == id || contacts.contains($0) }
+        return isHeard || !survey.withQuorum(now: now).isEmpty ? .electing : nil
     }
 
     /// The voters whose silence has made this log ask for a fork; empty if it has not.
