@@ -138,6 +138,12 @@ extension World {
         if !nodes.contains(where: { isReliable($0) && weight(of: $0.index) > 0 && $0.process?.drainFinished != true }) {
             faults.noteFault(of: .everything)
         }
+        // A new gateway knows no node but its seeds.
+        if !(gatewaySeeds ?? seeds).contains(where: { isReliable(nodes[$0]) }),
+            gatewayMachines.contains(where: { $0.process?.gateway?.follower.knownNodes.addresses.isEmpty == true })
+        {
+            faults.noteFault(of: .gateways)
+        }
     }
 
     /// Where the partition policy allows forks, a node stops serving until a member that returns has reported its fork.
