@@ -101,6 +101,15 @@ import Testing
         #expect(text == "END\r\n")
     }
 
+    @Test func `reads that wait for the memory of reads at a silent primary time out with them`() throws {
+        let clients = (0..<12).map { _ in TestClient(worker) }
+        for client in clients { client.send("get far\r\n") }
+        for request in try worker.takeForwarded() { worker.respond(request, .deferred, number: 40_000) }
+        for _ in 0..<60 { worker.pass(100) }
+        #expect(clients.map { $0.take() } == clients.map { _ in "END\r\n" })
+        #expect(statistics.clientBytes == 0 && worker.plane.requestCount == 0)
+    }
+
     @Test func `a deferred read keeps the time that it had left`() throws {
         let client = TestClient(worker)
         client.send("get far\r\n")

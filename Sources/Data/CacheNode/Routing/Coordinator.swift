@@ -502,7 +502,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Ends a request that has no result: a read misses, and a write fails. A removal that the write timeout has cut short
     /// stays in the table without its caller.
-    private mutating func expire(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ now: Now) {
+    mutating func expire(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ now: Now) {
         let (reply, isOutage) = (ReplyView(reply: .unknown), routes.isInOutage(request.pointee.slice))
         if request.pointee.isDetached { return finish(id, request, reply, as: .timedOut, &delegate, now) }
         counters.timedOut += 1

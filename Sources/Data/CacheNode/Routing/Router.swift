@@ -552,6 +552,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         coordinator.follow(.reply(ReplyView(reply: .miss())), id, request, &delegate, &turn)
     }
 
+    /// Ends a deferred read as a timeout.
+    mutating func expire(_ id: UInt64, _ delegate: inout Delegate, _ now: Now) {
+        guard let request = coordinator.requests[id] else { preconditionFailure("request \(id) is not deferred") }
+        coordinator.expire(id, request, &delegate, now)
+    }
+
     /// Forgets a deferred read.
     mutating func cancel(_ id: UInt64) { coordinator.requests.cancel(id) }
 

@@ -8,6 +8,7 @@ import ClusterCore
 // budget that limits active memory, so passive memory cannot cause a deadlock.
 //
 // A value that does not fit is not kept. Its read is deferred and repeated when there is room, so overload never causes a miss.
+// It times out only behind requests that time out, since each of those holds its memory for seconds.
 // A client that holds memory and makes no progress is closed, but only while others wait for that memory.
 
 /// Decides which sessions may take more memory.
@@ -29,6 +30,8 @@ struct ClientBudget {
         fileprivate var idleChecks: UInt8 = 0
         fileprivate var isWaiting = false
         fileprivate var isDue = false
+        /// Its deferred reads time out when it is served next.
+        fileprivate var isOverdue = false
     }
 
     /// An action that the budget now allows.
@@ -39,6 +42,8 @@ struct ClientBudget {
         case cancel(UInt64)
         /// End a deferred read as a miss, because its reply would be discarded.
         case miss(UInt64)
+        /// End a deferred read as a timeout.
+        case expire(UInt64)
         /// Go on receiving a large request.
         case receive(ClientSession)
     }
@@ -52,6 +57,8 @@ struct ClientBudget {
     private typealias Storage = UnsafeMutablePointer<ClientSession.Storage>
 
     private let limits: BufferLimits
+    /// From this age on, a deferred read times out with another request.
+    private let overdueMilliseconds: UInt64
     private var activeBytes = 0
     /// Active and passive.
     private(set) var totalBytes = 0
@@ -67,8 +74,9 @@ struct ClientBudget {
     private(set) var waitCount: UInt64 = 0
     private(set) var stalledCount: UInt64 = 0
 
-    init(_ limits: BufferLimits) {
-        self.limits = limits
+    init(_ configuration: DataPlaneConfiguration) {
+        limits = configuration.buffers
+        overdueMilliseconds = configuration.requestMilliseconds - configuration.requestMilliseconds / 10
     }
 
     /// Whether sessions are limited to one large value at a time.
@@ -234,6 +242,18 @@ struct ClientBudget {
         return isNext ? .next : .later
     }
 
+    /// A request has timed out. So do the reads that wait for memory and are about as old.
+    @inline(never)
+    mutating func noteTimeout(_ now: Instant) {
+        for session in waiting {
+            guard let read = session.storage.pointee.load.firstDeferred,
+                now.milliseconds(since: read.since) >= overdueMilliseconds
+            else { continue }
+            session.storage.pointee.memory.isOverdue = true
+            markDue(session)
+        }
+    }
+
     /// Gives out the memory that has become free.
     mutating func grant() -> [Grant] {
         var grants: [Grant] = []
@@ -262,9 +282,10 @@ struct ClientBudget {
             grants += storage.pointee.load.cancelDeferred().map(Grant.cancel)
             return true
         }
-        while session.discardsReplies, let read = storage.pointee.load.firstDeferred {
+        let isOverdue = exchange(&storage.pointee.memory.isOverdue, with: false)
+        while isOverdue || session.discardsReplies, let read = storage.pointee.load.firstDeferred {
             storage.pointee.load.fetchFirst()
-            grants.append(.miss(read.id))
+            grants.append(isOverdue ? .expire(read.id) : .miss(read.id))
         }
         while let read = storage.pointee.load.firstDeferred {
             let fit = fit(read.valueBytes, at: read.place, storage)

@@ -64,7 +64,7 @@ struct Responder: ~Copyable, RouterDelegate {
         hasShortReadTimeout = read < max(write, configuration.requestBehindMilliseconds)
         hasShortWriteTimeout = write < max(read, configuration.requestBehindMilliseconds)
         scheduler = SessionScheduler(configuration.buffers)
-        budget = ClientBudget(configuration.buffers)
+        budget = ClientBudget(configuration)
         metrics = ClientMetrics(worker: worker)
     }
 
@@ -254,6 +254,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 // A request with a short timeout must not shorten the longer ones of the requests behind it.
                 let isShort = request.pointee.isRead ? hasShortReadTimeout : hasShortWriteTimeout
                 if !isShort { session.storage.pointee.state.gaveUpAt = now }
+                if budget.hasWaiting { budget.noteTimeout(now) }
             }
             measure(request, reply, of: session, now)
             if refills.isOn { refills.noteResult(reply.head, of: request, session, abandonment, now) }
@@ -334,7 +335,7 @@ struct Responder: ~Copyable, RouterDelegate {
             preconditionFailure("read \(id) has no place for its reply")
         }
         let session = request.pointee.tag.session.takeUnretainedValue()
-        let read = SessionLoad.DeferredRead(place: place, id: id, valueBytes: valueBytes)
+        let read = SessionLoad.DeferredRead(place: place, id: id, valueBytes: valueBytes, since: request.pointee.since)
         session.storage.pointee.load.add(read, transferBytes: request.pointee.transferBytes)
         budget.updateCharge(session)
     }

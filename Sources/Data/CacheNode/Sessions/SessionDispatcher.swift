@@ -349,6 +349,7 @@ struct SessionDispatcher: ~Copyable {
             case .fetch(let id, let lastTimeout): router.fetch(id, lastTimeout: lastTimeout, &responder, &turn)
             case .cancel(let id): router.cancel(id)
             case .miss(let id): router.miss(id, &responder, &turn)
+            case .expire(let id): router.expire(id, &responder, turn.now)
             case .receive(let session): responder.scheduler.resume(session)
             }
         }

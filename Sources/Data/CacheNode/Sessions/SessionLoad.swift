@@ -1,3 +1,5 @@
+import ClusterCore
+
 /// The memory that a session's pending requests take or will take, and its reads that wait for memory.
 struct SessionLoad {
     /// A read whose value has a known size and has not been fetched.
@@ -7,6 +9,8 @@ struct SessionLoad {
         /// In the router.
         let id: UInt64
         let valueBytes: Int
+        /// When the request began.
+        let since: Instant
     }
 
     /// What the router needs for a pending request, apart from a value.
