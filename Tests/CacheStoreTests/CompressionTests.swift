@@ -21,7 +21,8 @@ enum Catalogue {
 }
 
 @Suite struct CompressionTests {
-    private static let configuration = StoreConfiguration(memoryBytes: 8 << 20)
+    /// 8 MiB beside the removal table.
+    private static let configuration = StoreConfiguration(memoryBytes: (8 << 20) * 100 / 99)
     private static let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) >> 13 }
 
     /// Its keys are in the slices 0 and 1.

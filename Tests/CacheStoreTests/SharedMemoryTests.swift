@@ -67,7 +67,8 @@ import Testing
     }
 
     @Test func `the gaps that a slice has left in one shard are used by another before anything is evicted`() {
-        let store = store(megabytes: 64, shards: 4)
+        // 64 MiB beside the removal tables.
+        let store = TestStore(StoreConfiguration(memoryBytes: (64 << 20) * 100 / 99), shards: 4)
         var number = 0
         write(megabytes: 56, to: store, in: [0, 1], from: &number)
         while !store.shards[0].drop(slice: 1, limit: 999) {}

@@ -81,7 +81,8 @@ enum Route: String, CaseIterable {
         case .log: ("GET", .read, "Returns this node's most recent log lines.")
         case .preview:
             ("GET", .read, "Previews an operation: '?act=drain|undrain|forget|flush|form|finalize&target=NAME&force'.")
-        case .key: ("GET", .read, "Returns the metadata of '?key=KEY&tenant=TENANT' on its primary and replicas.")
+        case .key:
+            ("GET", .read, "Returns the metadata of '?key=KEY&tenant=TENANT' on its nodes, or why it is missing.")
         case .value: ("GET", .admin, "Returns the raw value of '?key=KEY&tenant=TENANT', or 404 on a miss.")
         case .valueSet:
             ("POST", .admin, "Stores the request body as an item: '?key=KEY&tenant=TENANT&seconds=N&flags=N'.")

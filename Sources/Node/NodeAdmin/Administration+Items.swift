@@ -1,53 +1,13 @@
 import Accounts
 package import AdminServer
-import CacheNode
-import CacheStore
 import ClusterControl
 import ClusterCore
 import NodeRuntime
 import Settings
 
-// Admin requests that inspect a key, or read and change items.
+// Admin requests that read and change items.
 
 extension Administration {
-    package func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
-        guard let place = await node.placement(of: key.stored) else { throw .unavailable("the node has stopped") }
-        if reach == .cluster, !nodeSettings.isWitness { try check(tenant: key.tenant) }
-        let own = nodeSettings.name
-        let inSync = (place.primary.map { [$0] } ?? []) + place.successors
-        let names = reach == .node ? [own] : inSync + place.resyncing.filter { !inSync.contains($0) }
-        let reports: [String: KeyReport] = await others.ask("/v1/key?" + key.query, of: names.filter { $0 != own })
-        let owners = names.map { name in
-            KeyReport.Owner(
-                name: name,
-                inSync: inSync.contains(name),
-                silent: name != own && reports[name] == nil,
-                item: name == own ? peek(key, at: place) : reports[name]?.owners.first?.item
-            )
-        }
-        return KeyReport(key, slice: place.slice, epoch: UInt64(place.epoch), holder: place.primary, owners: owners)
-    }
-
-    /// The key's item in this node's store, whether or not it may be served.
-    private func peek(_ key: NamedKey, at place: KeyPlacement) -> KeyReport.Item? {
-        guard let shards = node.shared.shards else { preconditionFailure("a node without shards") }
-        let now = node.shared.now
-        let item = key.stored.withUnsafeBytes { key in
-            shards.withShard(shards.index(of: place.slice)) { $0.peek(hash: place.hash, key: key, now: now) }
-        }
-        return item.map { item in
-            var report = KeyReport.Item(
-                version: item.version,
-                deleted: item.isTombstone,
-                bytes: max(0, item.value.count - (item.isOnDisk ? key.stored.count : 0)),
-                flags: item.flags,
-                secondsLeft: item.expiry == 0 || item.isTombstone ? nil : Int(item.expiry) - Int(now.unixSeconds)
-            )
-            if item.isOnDisk { report.onDisk = true }
-            return report
-        }
-    }
-
     package func run(_ request: ItemRequest) async throws(AdministrationError) -> [UInt8] {
         switch request {
         case .get(let key), .set(let key, _, _, _), .delete(let key):
@@ -77,7 +37,7 @@ extension Administration {
         }
     }
 
-    private func check(tenant: String?) throws(AdministrationError) {
+    func check(tenant: String?) throws(AdministrationError) {
         guard let tenant, !tenants.contains(tenant) else { return }
         let guess = Spelling.nearest(to: tenant, among: tenants).map { "; did you mean '\($0)'?" } ?? ""
         throw .refused(

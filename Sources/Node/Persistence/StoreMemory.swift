@@ -66,6 +66,7 @@ package final class StoreMemory: Sendable {
         guard isForRestart else { return }
         var buffer = ByteBuffer()
         checkpoint.append(to: &buffer)
+        checkpoint.appendRemovals(to: &buffer)
         do throws(SystemError) {
             let store = RestartManifest.Store(
                 arena: arena.descriptor,

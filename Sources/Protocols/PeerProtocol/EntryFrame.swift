@@ -124,7 +124,7 @@ public struct CarriedOut: Hashable, Sendable {
 /// was lost, delayed or evicted in between.
 ///
 ///     fields: slice u16, stream u64, sequence u64, watermark (position u64, checksum u64), `CarriedOut`, `Requester`,
-///             kind u8 (bit 7: tentative)
+///             kind u8 (bit 7: tentative); in `removed`, the reason u8 if there is one
 package struct EntryFrame {
     package enum Kind: UInt8, Sendable {
         /// A write's resulting item.
@@ -170,6 +170,8 @@ package struct EntryFrame {
     package var kind: Kind
     /// The primary is adding a replica, which may lack this entry when the log adds it.
     package var isTentative: Bool
+    /// Why the key of a `removed` entry is gone: the raw value of the store's `RemovalReason`, or 0.
+    package var removal: UInt8
     package var payload: UnsafeRawBufferPointer
 
     /// Stored in the same byte as the kind.
@@ -185,6 +187,7 @@ package struct EntryFrame {
         requester: Requester? = nil,
         kind: Kind,
         isTentative: Bool = false,
+        removal: UInt8 = 0,
         in buffer: inout ByteBuffer
     ) -> Int {
         let start = Frame.begin(.entry, in: &buffer)
@@ -194,8 +197,9 @@ package struct EntryFrame {
         buffer.append(watermark)
         if let request { request.append(to: &buffer) } else { buffer.appendInteger(UInt64(0)) }
         if let requester { requester.append(to: &buffer) } else { buffer.append(0) }
-        // Last, where `replaceKind` looks for it.
+        // Last but for the reason, where `replaceKind` looks for it.
         buffer.append(isTentative ? kind.rawValue | tentativeBit : kind.rawValue)
+        if removal != 0 { buffer.append(removal) }
         Frame.endFields(start, in: &buffer)
         return start
     }
@@ -203,7 +207,7 @@ package struct EntryFrame {
     /// What a write adds to a slice's watermark.
     package static func digest(hash: UInt64, version: UInt64) -> UInt64 { hash ^ KeyHash.mix(version) }
 
-    /// Changes the kind of an entry whose payload starts at `payload`.
+    /// Changes the kind of an entry without a reason, whose payload starts at `payload`.
     package static func replaceKind(_ kind: Kind, before payload: Int, in buffer: inout ByteBuffer) {
         buffer.replaceInteger(at: payload - 1, with: kind.rawValue | buffer.bytes[payload - 1] & tentativeBit)
     }
@@ -221,6 +225,7 @@ package struct EntryFrame {
         guard let kind = Kind(rawValue: code & ~Self.tentativeBit) else { throw MalformedBytes() }
         self.kind = kind
         isTentative = code & Self.tentativeBit != 0
+        removal = fields.remaining > 0 ? try fields.integer() : 0
         payload = try reader.rest()
     }
 }

@@ -26,7 +26,7 @@ public struct RequestFrame {
         case decrement = 10
         case touch = 11
         case delete = 12
-        /// Removes the old value after a `set` was refused as too large.
+        /// Removes the old value after a `set` was refused as too large, or in place of a write that its client has abandoned.
         case discard = 13
         /// Everything of the slices that the value names (`FlushList`), or of one tenant, whose prefix is the key; `exptime` is
         /// the delay as the client gave it.
@@ -151,6 +151,16 @@ public struct RequestFrame {
     package mutating func markKept(receivedAtUnixMilliseconds time: UInt64) {
         (delta, abandonedAgeMilliseconds) = (time, 1)
     }
+
+    /// The `discard` that follows a `set` whose value is too large.
+    package init(oversized key: UnsafeRawBufferPointer, epoch: UInt32 = 0) {
+        self.init(id: 0, epoch: epoch, verb: .discard, delta: Self.oversizedMark, key: key)
+    }
+
+    package var isOversizedStore: Bool { verb == .discard && delta == Self.oversizedMark }
+
+    /// It travels as `delta`. The `discard` of an abandoned `incr` keeps the amount there, so this is no likely one.
+    private static var oversizedMark: UInt64 { 0xb160_b1ec_7512_e001 }
 
     /// The `sentAt` of a coordinator that does not know the primary's time.
     @inlinable public static var unknownTime: UInt64 { 1 }

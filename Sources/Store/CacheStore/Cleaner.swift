@@ -595,6 +595,7 @@ struct Cleaner: ~Copyable {
         if !record.isStub { policies[number].policy.noteEviction(hash, isMain: isMain, bytes: record.plainByteCount) }
         if !items.ledger.map.isEmpty { items.ledger.countEviction(of: record, in: number, now: now) }
         items.counters.countEviction(of: record, now: now)
+        items.noteRemoval(of: record, hash, Removal(.evicted, at: now.unixSeconds), now)
         if !followsPeer {
             evictionLog.notifyObserver(
                 of: hash,

@@ -26,6 +26,7 @@ struct ItemTable: ~Copyable {
     var open: OpenSegments
     var ledger: ReservationLedger
     var compressor: Compressor
+    var removals: RemovalTable
     private let source = UnsafeMutablePointer<ValueSource>.allocate(capacity: 1)
     /// Only the event counters of this value are maintained.
     var counters = StoreStatistics()
@@ -43,6 +44,7 @@ struct ItemTable: ~Copyable {
 
     init(
         slices: Range<Int>,
+        shard: Int,
         pool: SegmentPool,
         image: ShardImage?,
         hash: @escaping @Sendable (UnsafeRawBufferPointer) -> UInt64
@@ -72,6 +74,7 @@ struct ItemTable: ~Copyable {
             )
         )
         self.compressor = compressor
+        removals = RemovalTable(memory: pool.removalMemory(of: shard), slices: slices)
         shares = image?.shares ?? [:]
         for row in image?.slices ?? [] {
             itemCount += Int(row.count)
@@ -300,6 +303,7 @@ struct ItemTable: ~Copyable {
     ) {
         index.insert(hash, kind: pool, frequency: frequency, location: location)
         count(hash, key, items: 1, bytes: bytes)
+        removals.forget(hash)
     }
 
     mutating func linkTombstone(_ hash: UInt64, _ location: UInt64, _ bytes: Int) {
@@ -343,6 +347,7 @@ struct ItemTable: ~Copyable {
                 if !record.isFetched, !record.isStub { counters.expiredUnfetched &+= 1 }
             }
         }
+        noteRemoval(of: record, hash, Removal(.expired, at: now.unixSeconds), now)
         unlink(slot, hash)
     }
 

@@ -25,6 +25,7 @@ extension Shard {
     public mutating func remove(hash wanted: UInt64) {
         precondition(slices.contains(Slice.index(of: wanted)), "slice \(Slice.index(of: wanted)) is not in \(slices)")
         releaseLimbo()
+        items.removals.forget(wanted)
         while let slot = items.index.first(wanted, where: { items.hash(of: $0) == wanted }) {
             items.unlink(slot, wanted)
         }

@@ -38,6 +38,7 @@ extension Shard {
             countEviction(ofUnplaced: item.hash)
         }
         if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
+        items.removals.forget(item.hash)
         return isDead
     }
 

@@ -29,7 +29,7 @@ extension Shard {
     /// The memory of the whole store. It includes withheld memory that an inherited store has kept.
     public var storeLimitBytes: Int {
         let (pool, full) = (cleaner.account.pool, configuration.memoryBytes)
-        let actual = pool.layout.offset(of: pool.capacity) + pool.tableBytes * pool.layout.shardCount
+        let actual = pool.progress.limitBytes + pool.tableBytes * pool.layout.shardCount
         return min(full, max(full - configuration.withheldBytes, actual))
     }
 }

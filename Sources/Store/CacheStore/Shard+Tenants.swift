@@ -36,6 +36,7 @@ extension Shard {
                 for (hash, slot) in entries where !Slot.isTombstone(slot.pointee) {
                     if items.view(slot.pointee, hash).tenant != tenant { continue }
                     items.counters.flushed &+= 1
+                    items.noteFlush(of: items.record(slot.pointee), hash, version: version)
                     items.unlink(slot, hash)
                 }
             }

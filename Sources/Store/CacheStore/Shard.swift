@@ -24,7 +24,7 @@ public import ClusterCore
 //     set ─▶ open segment of (pool, time class) ─▶ closed ─▶ cleaned ─▶ free
 //                                      index (`HashIndex`) ─▶ location of each item
 //
-// Evicted, expired and flushed items leave no trace. A delete leaves a tombstone with its version, in separate
+// Evicted, expired and flushed items leave only an entry in the `RemovalTable`. A delete leaves a tombstone with its version, in separate
 // segments, so that it can be sent to replicas. Expired and flushed items are invisible to readers at once. Their
 // memory is reclaimed when a write, the cleaner or the sweep in `advance` finds them.
 //
@@ -76,7 +76,7 @@ public struct Shard: ~Copyable {
         )
         self.slices = slices
         (configuration, evenSegmentCount, tableBytes) = (pool.configuration, pool.evenShare, pool.tableBytes)
-        items = ItemTable(slices: slices, pool: pool, image: image?.shards[number], hash: hash)
+        items = ItemTable(slices: slices, shard: number, pool: pool, image: image?.shards[number], hash: hash)
         cleaner = Cleaner(pool: pool, shard: number, map: items.ledger.map)
         tombstones = TombstoneLog(pool)
         if items.segments.count > 0 { cleaner.resume(&items) }

@@ -2,7 +2,7 @@ import ClusterCore
 
 /// The limits of a store.
 public struct StoreConfiguration: Sendable, Hashable {
-    /// All memory of the store in bytes: items, index, rows and ghosts. More means fewer evictions.
+    /// All memory of the store in bytes: items, index, rows, ghosts and removals. More means fewer evictions.
     public var memoryBytes: Int
     /// The part of `memoryBytes` that is not used. A store that continues from an image of the same `memoryBytes` keeps
     /// what it has used of it already.
@@ -47,16 +47,25 @@ public struct StoreConfiguration: Sendable, Hashable {
     /// The part that is kept for the pages of the index: a new page has 392 items, and the smallest item takes 37 bytes.
     private static let pageShare = 192
 
+    /// The part that the `RemovalTable`s take: 1,310 removals a megabyte.
+    private static let removalShare = 100
+
+    /// The size of one shard's removal table.
+    func removalBytes(shardCount: Int) -> Int {
+        max(1, memoryBytes / shardCount / Self.removalShare / RemovalTable.setBytes) * RemovalTable.setBytes
+    }
+
     /// The size of one shard's ghost table.
     func ghostBytes(shardCount: Int) -> Int {
         max(1, memoryBytes / shardCount / Self.ghostShare / GhostTable.setBytes) * GhostTable.setBytes
     }
 
-    /// The memory that is not in the arena: ghosts, pages, the rows of slices and segments, and the disk's buffer.
+    /// The memory that is not in the arena: ghosts, removals, pages, the rows of slices and segments, and the disk's buffer.
     func tableBytes(_ layout: StoreLayout, sliceCount: Int) -> Int {
         let segmentRowBytes = MemoryLayout<SegmentRow>.stride + MemoryLayout<UnsafeRawPointer>.stride
         return memoryBytes / Self.ghostShare + memoryBytes / Self.pageShare + sliceCount * MemoryLayout<SliceRow>.stride
             + memoryBytes / layout.segmentBytes * segmentRowBytes + (disk?.memoryBytes ?? 0)
+            + memoryBytes / Self.removalShare
     }
 
     /// The blocks that fit into the memory.

@@ -20,7 +20,7 @@ package struct NamedKey: Hashable, Sendable {
     }
 }
 
-/// A key's placement, and its metadata at each owner: the response to `GET /v1/key`.
+/// A key's placement, its metadata at each owner, and why it has no item: the response to `GET /v1/key`.
 package struct KeyReport: Codable, Hashable, Sendable {
     /// An item or a tombstone.
     package struct Item: Codable, Hashable, Sendable {
@@ -56,6 +56,8 @@ package struct KeyReport: Codable, Hashable, Sendable {
         @Reported package var silent: Bool
         /// Nil if it has no item, or did not respond.
         package var item: Item?
+        /// Nil if it has an item, or remembers no removal.
+        package var removal: Removal?
 
         package init(name: String, inSync: Bool, silent: Bool = false, item: Item? = nil) {
             self.name = name
@@ -73,6 +75,14 @@ package struct KeyReport: Codable, Hashable, Sendable {
     package var holder: String?
     /// The primary first.
     @Reported package var owners: [Owner]
+    /// Nil if the key has an item, and in the report of a single node.
+    package var reason: Reason?
+    /// The time of that reason, rounded down to a second; nil if it is unknown.
+    package var removedUnixMilliseconds: UInt64?
+    /// The reason as a sentence, without its time.
+    package var explanation: String?
+    /// The other tenants that have an item of this name, sorted.
+    @Reported package var otherTenants: [String] = []
 
     package init(_ key: NamedKey, slice: Int, epoch: UInt64, holder: String?, owners: [Owner]) {
         self.key = key.key

@@ -21,10 +21,12 @@ struct KeyOptions: ParsableArguments {
 struct KeyView: KeyCommand {
     static let configuration = CommandConfiguration(
         commandName: "key",
-        abstract: "Show a key's primary and replicas, and the item's state on each.",
+        abstract: "Show a key's item on its primary and replicas, or why it is missing.",
         discussion: """
             The command does not show the value and does not count as a read. An in-sync replica has every \
-            acknowledged write, unless it has evicted the item.
+            acknowledged write, unless it has evicted the item. For a missing key, the command names the last removal \
+            that these nodes remember, and its time: expired, evicted, deleted, flushed or too_large. 'lost' says only \
+            that the key's slice restarted empty, and all else is 'unknown'.
             """
     )
 

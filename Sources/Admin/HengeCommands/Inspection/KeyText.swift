@@ -3,7 +3,7 @@ import ClusterCore
 
 /// `henge key` as text.
 enum KeyText {
-    /// The key's place, and a line for each owner.
+    /// The key's place, a line for each owner, and why it has no item.
     static func lines(_ report: KeyReport, now: UInt64, columns: Int) -> [Line] {
         let copies = report.owners.map(\.name).filter { $0 != report.holder }
         let facts: [String?] = [
@@ -21,6 +21,20 @@ enum KeyText {
             )
         }
         return Line.facts(facts.compactMap { $0 }, columns: columns) + table.lines(columns: columns)
+            + reason(report, now: now, columns: columns)
+    }
+
+    private static func reason(_ report: KeyReport, now: UInt64, columns: Int) -> [Line] {
+        guard let reason = report.reason else { return [] }
+        let time = report.removedUnixMilliseconds.map {
+            " at \(CompactText.timestamp($0).dropLast(5))Z, \(CompactText.ago($0, now: now))"
+        }
+        let others = report.otherTenants.joined(separator: ", ")
+        let entries: [(label: String, text: String?)] = [
+            ("reason", "\(reason)\(time ?? ""). \(report.explanation ?? "")"),
+            ("hint", others.isEmpty ? nil : "Other tenants have a key of this name: \(others)."),
+        ]
+        return [Line("")] + Line.list(entries, columns: columns)
     }
 
     private static func cells(_ item: KeyReport.Item, now: UInt64) -> [String] {

@@ -230,6 +230,13 @@ package struct ReplicationRules: RuleSet {
     /// The flush counts as a change of the matching keys for abandoned writes.
     package var prefixFlushesSupersedeWrites = true
 
+    // MARK: The reasons of misses
+
+    /// The delete of a missing key does not become the reason why it is missing.
+    package var absentDeletesAreNoRemovals = true
+    /// A node forgets a slice's removals after a resync that has not named every changed key.
+    package var resyncsForgetRemovals = true
+
     // MARK: Cache-aside
 
     /// A refill is not stored if its key was invalidated after its miss.

@@ -123,7 +123,7 @@ package struct GatewayLink: Sendable {
         if frame.verb == .set {
             // No request has the id 0, so the gateway ignores this response.
             var removal = ByteBuffer()
-            RequestFrame(id: 0, epoch: frame.epoch, verb: .discard, key: frame.key).append(to: &removal)
+            RequestFrame(oversized: frame.key, epoch: frame.epoch).append(to: &removal)
             let body = UnsafeRawBufferPointer(rebasing: removal.bytes[Frame.headerBytes...])
             try plane.receive(request: body, on: self, &turn)
             withExtendedLifetime(removal) {}

@@ -182,7 +182,7 @@ struct KeyBatch: ~Copyable {
         let key = storedKey(of: request, in: bytes, tenant, at: 0)
         var format = ReplyFormat(request, in: bytes)
         format.refusal = request.refusal.error
-        let frame = RequestFrame(id: 0, epoch: 0, verb: .discard, key: key)
+        let frame = RequestFrame(oversized: key)
         keys.initialize(to: BatchKey(frame, isPlainRead: false, KeyDetails(format: format)))
     }
 

@@ -59,8 +59,12 @@ package struct FlushRules {
 
     /// Whether that version of a key's item was flushed.
     func hides(_ key: UnsafeRawBufferPointer, version: UInt64, hash: UInt64) -> Bool {
-        version <= highestVersion
-            && entries(of: Slice.index(of: hash)).contains { version <= $0.rule.version && $0.rule.filter.matches(key) }
+        version <= highestVersion && rule(hiding: key, version: version, hash: hash) != nil
+    }
+
+    /// The oldest rule that hides it.
+    func rule(hiding key: UnsafeRawBufferPointer, version: UInt64, hash: UInt64) -> FlushRule? {
+        entries(of: Slice.index(of: hash)).first { version <= $0.rule.version && $0.rule.filter.matches(key) }?.rule
     }
 
     /// Whether only its key can tell if an item on disk was flushed.

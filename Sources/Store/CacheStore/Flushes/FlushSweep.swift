@@ -59,7 +59,7 @@ package struct FlushSweep {
                 let record = items.record(slot.pointee)
                 work += 1
                 guard Slot.isStub(slot.pointee) else {
-                    if items.isHidden(record, hash) { items.removeFlushed(slot, hash) }
+                    if let rule = items.rule(hiding: record, hash) { items.removeFlushed(slot, hash, by: rule) }
                     continue
                 }
                 let stub = Stub(record).fields

@@ -48,7 +48,7 @@ extension ItemTable {
                         counters.evictions &+= 1
                         unlink(slot, hash)
                     } else if record.version <= rule.version, rule.filter.matches(record.key) {
-                        removeFlushed(slot, hash)
+                        removeFlushed(slot, hash, by: rule)
                     }
                 }
             }
@@ -56,8 +56,11 @@ extension ItemTable {
     }
 
     /// Whether a rule hides an item in memory.
-    func isHidden(_ record: Record, _ hash: UInt64) -> Bool {
-        record.kind == .item && !record.isStub && flushRules.hides(record.key, version: record.version, hash: hash)
+    func isHidden(_ record: Record, _ hash: UInt64) -> Bool { rule(hiding: record, hash) != nil }
+
+    func rule(hiding record: Record, _ hash: UInt64) -> FlushRule? {
+        guard record.kind == .item, !record.isStub, record.version <= flushRules.highestVersion else { return nil }
+        return flushRules.rule(hiding: record.key, version: record.version, hash: hash)
     }
 
     /// Whether a rule hides the item that a record was read for.
@@ -67,13 +70,15 @@ extension ItemTable {
     }
 
     mutating func removeIfFlushed(_ read: DiskRecord) {
-        guard isHidden(read), let slot = locateStub(read.item.hash), record(slot.pointee).version == read.item.version
+        guard isHidden(read), let slot = locateStub(read.item.hash), record(slot.pointee).version == read.item.version,
+            let rule = flushRules.rule(hiding: read.key, version: read.item.version, hash: read.item.hash)
         else { return }
-        removeFlushed(slot, read.item.hash)
+        removeFlushed(slot, read.item.hash, by: rule)
     }
 
-    mutating func removeFlushed(_ slot: SlotPointer, _ hash: UInt64) {
+    mutating func removeFlushed(_ slot: SlotPointer, _ hash: UInt64, by rule: FlushRule) {
         counters.flushed &+= 1
+        noteFlush(of: record(slot.pointee), hash, version: rule.version)
         unlink(slot, hash)
     }
 }

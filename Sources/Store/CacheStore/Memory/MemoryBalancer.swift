@@ -108,7 +108,10 @@ public struct MemoryBalancer {
 
 extension Shard {
     /// Also returns the free segments that the shard does not need.
-    mutating func reportMemory(now: Now) -> MemoryReport { cleaner.report(&items, now: now) }
+    mutating func reportMemory(now: Now) -> MemoryReport {
+        if items.counters.evictions > 0 || items.counters.demotions > 0 { cleaner.account.pool.settle() }
+        return cleaner.report(&items, now: now)
+    }
 
     /// Takes one step towards returning `count` segments to the pool.
     ///

@@ -23,9 +23,12 @@ public final class SegmentPool: @unchecked Sendable {
 
     public let layout: StoreLayout
     let configuration: StoreConfiguration
-    /// The most blocks that all shards together may have, and what that is per shard.
-    let capacity: Int
+    /// The most blocks that all shards together may have, and what that is per shard at the start. Only the balancer's thread
+    /// reads `capacity` without the lock.
+    private(set) var capacity: Int
     let evenShare: Int
+    /// It is less than `capacity` while the items of an image take the memory of the removal tables; see `settle`.
+    private let settledCapacity: Int
     /// The number of blocks that are reserved for each shard, so that it can always store the largest value.
     let guaranteed: Int
     /// Each shard's part of the tables that count towards the memory limit.
@@ -40,6 +43,7 @@ public final class SegmentPool: @unchecked Sendable {
     private let source: any MemorySource
     private let arena: UnsafeMutableRawBufferPointer
     private let ghosts: UnsafeMutableRawBufferPointer
+    private let removals: UnsafeMutableRawBufferPointer
     private let lock: (any PoolLock)?
 
     /// Blocks by shard.
@@ -91,6 +95,7 @@ public final class SegmentPool: @unchecked Sendable {
                 layout.segmentCount(valueBytes: configuration.itemBytesMax) + Cleaner.lowWater + 2
             )
         )
+        let allowed = capacity
         if let image, image.memoryBytes == configuration.memoryBytes {
             // With the same memory all items stay, even if more of it is withheld now.
             let needed = lent.reduce(0) { $0 + max($1 + Cleaner.lowWater, guaranteed) }
@@ -99,6 +104,8 @@ public final class SegmentPool: @unchecked Sendable {
         (self.layout, self.configuration, self.capacity, self.guaranteed) = (
             layout, configuration, capacity, guaranteed
         )
+        let removalBytes = shardCount * configuration.removalBytes(shardCount: shardCount)
+        settledCapacity = max(allowed, capacity - removalBytes / layout.segmentBytes - 1)
         (self.lent, self.lock, source) = (lent, lock, memory)
         self.disk = disk
         let continued = disk?.begin(from: image?.disk) == true ? disk?.configuration : nil
@@ -112,6 +119,7 @@ public final class SegmentPool: @unchecked Sendable {
         let blocks = image?.blocks ?? []
         arena = memory.allocate(byteCount: layout.offset(of: max(capacity, blocks.last.map { Int($0) + 1 } ?? 0)))
         ghosts = memory.privateMemory.allocate(byteCount: shardCount * configuration.ghostBytes(shardCount: shardCount))
+        removals = memory.privateMemory.allocate(byteCount: removalBytes)
         var end = UInt32(capacity)
         for block in blocks.reversed() {
             guard block < end else {
@@ -127,6 +135,7 @@ public final class SegmentPool: @unchecked Sendable {
     deinit {
         source.release(arena)
         source.privateMemory.release(ghosts)
+        source.privateMemory.release(removals)
     }
 
     var firstBlock: UnsafeMutableRawPointer {
@@ -140,6 +149,11 @@ public final class SegmentPool: @unchecked Sendable {
         return GhostTable(memory: start + shard * bytes, setCount: bytes / GhostTable.setBytes)
     }
 
+    func removalMemory(of shard: Int) -> UnsafeMutableRawBufferPointer {
+        let bytes = removals.count / layout.shardCount
+        return UnsafeMutableRawBufferPointer(rebasing: removals[(shard * bytes)..<((shard + 1) * bytes)])
+    }
+
     private func locked<Result>(_ body: () -> Result) -> Result {
         lock?.lock()
         defer { lock?.unlock() }
@@ -148,7 +162,7 @@ public final class SegmentPool: @unchecked Sendable {
 
     /// How far into the arena new blocks have been taken, and how far they may be.
     public var progress: (touchedBytes: Int, limitBytes: Int) {
-        (layout.offset(of: locked { frontier }), layout.offset(of: capacity))
+        locked { (layout.offset(of: frontier), layout.offset(of: capacity)) }
     }
 
     // MARK: Lending
@@ -203,6 +217,22 @@ public final class SegmentPool: @unchecked Sendable {
     }
 
     // MARK: Leaving the end of a larger arena
+
+    /// Makes room for the removal tables. A full store of release 0.6 has items in their place, and opens whole. So this waits
+    /// until the store displaces items anyway.
+    func settle() {
+        guard capacity > settledCapacity else { return }
+        locked {
+            let end = UInt32(settledCapacity)
+            let freeCount =
+                returned.count { $0 >= end } + unused.reduce(0) { $0 + $1.clamped(to: end..<UInt32.max).count }
+            returned.removeAll { $0 >= end }
+            unused = unused.map { $0.clamped(to: 0..<end) }.filter { !$0.isEmpty }
+            outsideCount += capacity - settledCapacity - freeCount
+            spare -= capacity - settledCapacity
+            (capacity, isTrimmed) = (settledCapacity, false)
+        }
+    }
 
     /// Whether lent blocks lie beyond the capacity, and there is room for them within it.
     var wantsRelocation: Bool { locked { outsideCount > 0 && spare >= 0 } }

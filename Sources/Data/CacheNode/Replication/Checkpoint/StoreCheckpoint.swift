@@ -44,8 +44,11 @@ package struct StoreCheckpoint: Sendable {
     private(set) var parts: [[UInt8]]
     /// By slice, how many items a partial save has left out. Empty otherwise.
     private(set) var unsavedCounts: [UInt32] = []
+    /// The image of each shard's `RemovalTable`, or none.
+    private(set) var removals: [[UInt8]] = []
 
-    init(origin: Origin, image: StoreImage, parts: [[UInt8]]) {
+    init(origin: Origin, image: StoreImage, parts: [[UInt8]], removals: [[UInt8]] = []) {
+        self.removals = removals
         self.origin = origin
         self.image = image
         self.parts = parts
@@ -58,6 +61,7 @@ package struct StoreCheckpoint: Sendable {
         for _ in 0..<(try reader.integer(UInt32.self)) { parts.append(Array(try reader.block())) }
         self.parts = parts
         for _ in 0..<(reader.remaining > 0 ? Slice.count : 0) { unsavedCounts.append(try reader.integer()) }
+        for _ in 0..<(reader.remaining > 0 ? image.layout.shardCount : 0) { removals.append(Array(try reader.block())) }
     }
 
     package func append(to buffer: inout ByteBuffer) {
@@ -66,6 +70,14 @@ package struct StoreCheckpoint: Sendable {
         buffer.appendInteger(UInt32(parts.count))
         for part in parts { buffer.appendBlock { $0.append(part) } }
         for count in unsavedCounts { buffer.appendInteger(count) }
+    }
+
+    /// Adds the removals to what `append` has written. Release 0.6 stops reading before them.
+    package func appendRemovals(to buffer: inout ByteBuffer) {
+        let zeroCount = Slice.count - unsavedCounts.count
+        _ = buffer.reserve(removals.reduce(4 * zeroCount) { $0 + 8 + $1.count })
+        for _ in 0..<zeroCount { buffer.appendInteger(0 as UInt32) }
+        for table in removals { buffer.appendBlock { $0.append(table) } }
     }
 
     /// See `StoreImage.recover`.
@@ -105,6 +117,7 @@ package struct StoreCheckpoint: Sendable {
         // The present cluster time is not known yet.
         let now = Now(instant: now, unixMilliseconds: origin.clusterMilliseconds)
         var copy = self
+        copy.removals = []
         copy.image = try image.copy(
             from: arena,
             to: memory,

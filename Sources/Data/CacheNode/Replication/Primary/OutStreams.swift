@@ -167,12 +167,13 @@ struct OutStreams {
         request: CarriedOut?,
         requester: Requester?,
         answerer: NodeSlot,
+        removal: UInt8 = 0,
         _ turn: inout Turn,
         _ write: (inout ByteBuffer) -> EntryFrame.Kind
     ) {
         // The payload is encoded once, in the first frame, and copied to the others. Only the headers differ.
         var payload: Range<Int>?
-        var kind = EntryFrame.Kind.stored
+        var kind: EntryFrame.Kind = removal == 0 ? .stored : .removed
         for index in all.indices where all[index].isFlowing {
             let sequence = all[index].next
             all[index].next += 1
@@ -186,6 +187,7 @@ struct OutStreams {
                     requester: all[index].replica + 1 == answerer ? requester : nil,
                     kind: kind,
                     isTentative: areEntriesTentative,
+                    removal: removal,
                     in: &buffer
                 )
                 if let payload {
@@ -193,7 +195,7 @@ struct OutStreams {
                 } else {
                     let first = buffer.count
                     kind = write(&buffer)
-                    EntryFrame.replaceKind(kind, before: first, in: &buffer)
+                    if removal == 0 { EntryFrame.replaceKind(kind, before: first, in: &buffer) }
                     payload = first..<buffer.count
                 }
                 Frame.end(start, in: &buffer)

@@ -14,6 +14,8 @@ struct PrimarySide: ~Copyable {
         let origin: Origin
         /// `none` if this node is the coordinator.
         let coordinator: PeerNumber
+        /// Why the change is `removed`, if it is.
+        var removal = RemovalReason.unknown
     }
 
     private let inPlace = InPlace()
@@ -140,7 +142,8 @@ struct PrimarySide: ~Copyable {
         if case .notFound = outcome, !core.configuration.rules.replicatesAbsentDeletes { return .done(outcome) }
         let requester =
             write.coordinator == .none ? nil : Self.requester(of: write, frame, gateway, outcome.head, slice, core)
-        let entry = StreamedWrite(hash: write.hash, version: write.version, request: request, requester: requester)
+        var entry = StreamedWrite(hash: write.hash, version: write.version, request: request, requester: requester)
+        entry.removal = write.removal
         let isAwaited = entry.send(slice, &core, &turn) { store, buffer in
             // A stored item whose expiry is this very second is gone again already.
             guard change != .removed, let item = store.peek(hash: write.hash, key: frame.key, now: now) else {

@@ -13,6 +13,8 @@ struct StreamedWrite {
     var request: CarriedOut?
     /// The coordinator to which a replica replies directly.
     var requester: Requester?
+    /// Why the write has removed its key, if it has.
+    var removal = RemovalReason.unknown
 
     /// Adds the write to the watermark and to every flowing stream of the slice. Returns whether its reply must wait.
     ///
@@ -24,7 +26,8 @@ struct StreamedWrite {
         _ turn: inout Turn,
         _ payload: (borrowing Shard, inout ByteBuffer) -> EntryFrame.Kind
     ) -> Bool {
-        slice.sendWrite(request: request, requester: requester, answerer: core.states.answerer(slice.local), &turn) {
+        let answerer = core.states.answerer(slice.local)
+        slice.sendWrite(request: request, requester: requester, answerer: answerer, removal: removal.rawValue, &turn) {
             payload(core.store, &$0)
         }
         core.changes.record(hash, at: slice.watermark, &slice.changes)

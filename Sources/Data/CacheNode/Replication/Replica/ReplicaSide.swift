@@ -261,7 +261,14 @@ struct ReplicaSide: ~Copyable {
         var reader = ByteReader(entry.payload)
         switch entry.kind {
         case .stored, .removed, .altered, .flush, .flushTenant, .flushAt, .flushPrefix:
-            let (hash, version) = try Self.applyWrite(entry.kind, &reader, slice, &core, turn.now)
+            let (hash, version) = try Self.applyWrite(
+                entry.kind,
+                removal: entry.removal,
+                &reader,
+                slice,
+                &core,
+                turn.now
+            )
             slice.countReplicatedWrite(hash: hash, version: version, isTentative: entry.isTentative)
         case .snapshot: try ResyncPuller.restoreItems(&reader, slice, &core, turn.now)
         case .flushRules: try features.applyFlushRules(&reader, to: slice, &core)
@@ -293,6 +300,7 @@ struct ReplicaSide: ~Copyable {
     @inline(__always)
     private static func applyWrite(
         _ kind: EntryFrame.Kind,
+        removal: UInt8,
         _ reader: inout ByteReader,
         _ slice: ShardSlice,
         _ core: inout ShardCore,
@@ -313,6 +321,8 @@ struct ReplicaSide: ~Copyable {
             if core.configuration.rules.replicatesDeletes {
                 core.store.addTombstone(hash: hash, key: key, version: version, now: now)
             }
+            let reason = RemovalReason(rawValue: removal) ?? .unknown
+            WriteRemovals.record(reason, hash: hash, key: key, version: version, &core, now)
             return (hash, version)
         case .altered:
             let before = try reader.version()

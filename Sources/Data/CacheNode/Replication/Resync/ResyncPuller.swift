@@ -174,7 +174,11 @@ struct ResyncPuller {
     ) throws(MalformedBytes) {
         let versions = try SliceVersions(&reader)
         try core.requests.replace(slice.number, from: &reader, now: now.instant)
-        guard slice.state.source?.resync != nil else { throw MalformedBytes() }
+        guard let progress = slice.state.source?.resync else { throw MalformedBytes() }
+        // An inventory does not show the keys that were written and removed again in this node's absence.
+        if !progress.usesChangedKeys, core.configuration.rules.resyncsForgetRemovals {
+            core.store.removals.forget(slice: slice.number)
+        }
         core.store.adopt(versions, of: slice.number)
         let change = slice.beginChange()
         change.state.source?.finishResync()

@@ -137,7 +137,12 @@ struct ShardFeatures: ~Copyable {
         _ core: inout ShardCore,
         _ context: Context
     ) -> ReplyHead? {
-        cacheAside.didMiss(frame, hash: hash, origin, &core, context)
+        let head = cacheAside.didMiss(frame, hash: hash, origin, &core, context)
+        // A read that waits for a refill is executed again.
+        if frame.verb != .inspect, head?.status != .refilling {
+            core.store.countMisses(1, hash: hash, key: frame.key, now: context.now)
+        }
+        return head
     }
 
     /// Called when a read in `ShardPlane.execute` has got `Lookup.elsewhere`. A feature that is the cause starts to remove it.
@@ -190,6 +195,9 @@ struct ShardFeatures: ~Copyable {
             &turn
         )
         if until != nil { sampling.sampler.countReads(reads, isHit: hasValue) }
+        if until != nil, !hasValue, reads > 0 {
+            core.store.countMisses(reads, hash: read.hash, key: read.key, now: turn.now)
+        }
         return until
     }
 

@@ -93,6 +93,11 @@ extension ShardPlane {
         core.store.peek(hash: hash, key: key, now: now)
     }
 
+    /// Why a key has no item here; nil if it has one, or if this node does not remember.
+    package mutating func lastRemoval(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Removal? {
+        core.store.lastRemoval(hash: hash, key: key, now: now)
+    }
+
     /// The length of a key's value, for budgets and statistics; nil if it has none here. On disk it may be a little less.
     func valueBytes(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Int? {
         core.store.peekItem(hash: hash, key: key, now: now).map {

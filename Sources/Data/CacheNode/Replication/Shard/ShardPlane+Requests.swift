@@ -31,7 +31,11 @@ extension ShardPlane {
         let (decided, change) = core.store.apply(operation, version: version, now: now)
         features.didWrite(operation, of: frame, decided, change, &core, &turn)
         if case .miss = decided, change == .none { return answerMiss(frame, hash: hash, origin, &turn) }
-        let write = PrimarySide.Write(hash: hash, version: version, change: change, origin: origin, coordinator: peer)
+        var write = PrimarySide.Write(hash: hash, version: version, change: change, origin: origin, coordinator: peer)
+        if case .removed = change {
+            write.removal = WriteRemovals.reason(of: frame, operation, decided, core, now)
+            WriteRemovals.record(write.removal, hash: hash, key: frame.key, version: version, &core, now)
+        }
         return primary.replicate(write, of: frame, for: gateway, frame.omittingKnownValue(decided), &core, &turn)
     }
 

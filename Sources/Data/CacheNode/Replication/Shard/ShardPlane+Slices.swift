@@ -17,6 +17,8 @@ extension ShardPlane {
         let isEmptied = change.state.apply(view, core.configuration.rules)
         if isEmptied {
             empty(slice, now: turn.now.instant)
+            // A node without a role may learn of an empty start long after it. The first one is that of a new cluster.
+            if view.isInSync, view.row.emptyEpoch > 1 { core.store.removals.noteEmptyStart(of: number, now: turn.now) }
             features.didLose(slice, &core, &turn)
         }
         if !hasServed, isForeign(slice) { return change.endWithCurrentSummary() }
@@ -46,6 +48,7 @@ extension ShardPlane {
         while !core.store.drop(slice: slice.number, limit: 4096) {}
         core.store.scheduleFlush(slice: slice.number, atUnixMilliseconds: 0)
         if core.configuration.rules.forgetsForeignFlushes { core.store.forgetFlushes(slice: slice.number) }
+        core.store.removals.forget(slice: slice.number)
         core.drops.cancel(slice.number)
     }
 

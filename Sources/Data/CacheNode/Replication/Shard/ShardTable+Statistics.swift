@@ -69,6 +69,13 @@ extension ShardTable {
         return count
     }
 
+    /// The misses that this node has answered as a primary.
+    package func missCounts() -> MissCounts {
+        var counts = MissCounts()
+        withEach { counts.add($0.store.removals.missCounts()) }
+        return counts
+    }
+
     /// The counts of cache-aside by configured prefix; empty while it is off.
     package func cacheAsideCounts() -> [String: CacheAsideCounts] { sum { $0.features.cacheAsideCounts } }
 

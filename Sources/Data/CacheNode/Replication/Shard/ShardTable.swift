@@ -96,6 +96,12 @@ package final class ShardTable: @unchecked Sendable {
         guard let (checkpoint, now) = kept else { return }
         let origin = checkpoint.origin
         if !origin.isRecovered { restore(checkpoint.parts, now: now) }
+        for (index, table) in checkpoint.removals.enumerated() {
+            // A table that cannot be read only costs the reasons of misses.
+            try? ByteReader.read(table) { reader throws(MalformedBytes) in
+                try shard(index).pointee.store.removals.restore(&reader)
+            }
+        }
         for index in 0..<count where origin.isRecovered { shard(index).pointee.store.markUnconfirmed() }
         for (slice, count) in checkpoint.unsavedCounts.enumerated() where count > 0 {
             shard(index(of: slice)).pointee.store.noteUnsaved(count, of: slice)
@@ -134,14 +140,18 @@ package final class ShardTable: @unchecked Sendable {
         guard let pool = pool.take() else { preconditionFailure("the shards have made their checkpoint already") }
         let size = Slice.count / count
         let small = StoreConfiguration(memoryBytes: size * MemoryLayout<CacheStore.SliceRow>.stride + 128 << 10)
+        var removals: [[UInt8]] = []
         let shards = (0..<count).map { index in
             var spare = Shard(slices: (index * size)..<((index + 1) * size), configuration: small)
-            return step(index) { $0.checkpoint(exchanging: &spare, &turn) }
+            let made = step(index) { $0.checkpoint(exchanging: &spare, &turn) }
+            removals.append(spare.removals.image(bytesMax: Self.keptRemovalBytesMax / count))
+            return made
         }
         return StoreCheckpoint(
             origin: origin,
             image: StoreImage(of: pool, shards: shards.map(\.image)),
-            parts: shards.map(\.part)
+            parts: shards.map(\.part),
+            removals: removals
         )
     }
 
@@ -165,6 +175,8 @@ package final class ShardTable: @unchecked Sendable {
         memory.deallocate()
     }
 
+    /// A checkpoint is copied several times, beside the store's memory.
+    private static let keptRemovalBytesMax = 16 << 20
     /// Two cache lines, because the CPU fetches them in pairs.
     private static let lineBytes = 128
     /// Each shard starts on its own cache lines, which prevents false sharing between neighbouring shards.

@@ -86,6 +86,7 @@ struct ShardSlice {
         request: CarriedOut?,
         requester: Requester?,
         answerer: NodeSlot,
+        removal: UInt8,
         _ turn: inout Turn,
         _ write: (inout ByteBuffer) -> EntryFrame.Kind
     ) {
@@ -95,6 +96,7 @@ struct ShardSlice {
             request: request,
             requester: requester,
             answerer: answerer,
+            removal: removal,
             &turn,
             write
         )
