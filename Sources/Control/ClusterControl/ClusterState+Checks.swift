@@ -12,6 +12,8 @@ extension ClusterState {
     /// It is equal on nodes that follow one log, and 0 without a log.
     package var logIdentity: UInt64 { log.table.branches.branchID }
 
+    package var appliedLogIndex: UInt64 { log.table.appliedIndex }
+
     /// Whether these nodes are a quorum of the newest voters that this node knows.
     package func isQuorum(_ isIncluded: (NodeID) -> Bool) -> Bool { log.raft.newestVoters.isQuorum(isIncluded) }
 

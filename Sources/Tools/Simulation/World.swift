@@ -116,6 +116,7 @@ package final class World {
     var losses = Losses()
     var outageFlushes = OutageFlushes()
     var removals = LateRemovals()
+    private(set) lazy var removalCheck = RemovalCheck(options.rules)
     var monitor = Monitor()
     var faults = FaultScope()
     var batch = DeleteBatch()

@@ -113,6 +113,10 @@ final class History {
 
     func noteCalm(at time: UInt64) { calmTimes.append(time) }
 
+    func calmTime(after time: UInt64) -> UInt64? { calmTimes.first { $0 > time } }
+
+    func writes(of key: Int) -> [Write] { writes[key] ?? [] }
+
     /// When a write can no longer take effect. Without a reply, that is the first calm moment after its retries.
     private func end(of write: Write) -> UInt64 {
         let known = min(write.acknowledged, write.failedAt)
@@ -120,7 +124,7 @@ final class History {
         // A frozen clock extends the retries.
         if write.isRunning?() == true { return .max }
         let retriedUntil = max(write.invoked + LateRemovals.retryNanoseconds, write.gaveUpAt)
-        return calmTimes.first { $0 > retriedUntil }.map { $0 + write.delay } ?? .max
+        return calmTime(after: retriedUntil).map { $0 + write.delay } ?? .max
     }
 
     func newLife() -> UInt64 {
@@ -209,7 +213,7 @@ final class History {
         return counter
     }
 
-    private func flushes(of key: String) -> [Write] {
+    func flushes(of key: String) -> [Write] {
         guard flushes.contains(where: { $0.filter != nil }) else { return flushes }
         return storedKey(key).withUnsafeBytes { stored in flushes.filter { $0.filter?.matches(stored) ?? true } }
     }

@@ -10,6 +10,11 @@ struct OutageFlushes {
     fileprivate var versions: Set<UInt64> = []
 
     var count: Int { versions.count }
+
+    /// Whether a flush has that Unix time, or is so much later as a slow clock may make it look.
+    func hasFlush(near time: UInt32, seconds: Int64) -> Bool {
+        versions.contains { (0...(seconds + 1)).contains(Int64($0 >> 16) / 1000 - Int64(time)) }
+    }
 }
 
 extension World {

@@ -29,6 +29,7 @@ struct ShardCheck {
 
 extension World {
     func verifyShards(of process: Process) {
+        removalCheck.run(after: process, in: self)
         guard let violation = process.shardCheck.run(process.shards, at: time) else { return }
         let state = violation.slice.map { slice in
             " in slice \(slice): " + process.shards.withShard(process.shards.index(of: slice)) { $0.describe(slice) }

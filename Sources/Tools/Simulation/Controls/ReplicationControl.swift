@@ -70,6 +70,8 @@ package enum Invariant: String, Sendable {
     case oneFetch = "FETCHES"
     /// `status` announces no loss that does not follow, and names the node of a lasting fault.
     case trueStatus = "TRUTH"
+    /// The removal that `henge key` names has happened, and is the key's last.
+    case trueReasons = "WRONG REASON"
 
     /// Whether that failure is of this invariant.
     package func isBroken(by failure: String) -> Bool { failure.contains(rawValue) }
@@ -127,7 +129,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes + reservations + flushes + localReads
+        + votes + reservations + flushes + localReads + reasons
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -34,6 +34,7 @@ extension World {
         process.shards.withEach { shard in
             shard.store.observeEvictions { [unowned self, unowned process] hash, lostVersion in
                 monitor.hasEvicted = true
+                removalCheck.noteEviction(of: hash, at: time)
                 watch.noteEviction(of: hash, lostVersion: lostVersion, at: process)
                 guard process.disk != nil else { return losses.noteEviction(of: hash, .evicted, at: time) }
                 let hadCopy = process.disk?.disk.hasHadFault == true && hasHealthyCopy(of: hash, for: process)
