@@ -596,6 +596,7 @@ struct Cleaner: ~Copyable {
         if !items.ledger.map.isEmpty { items.ledger.countEviction(of: record, in: number, now: now) }
         items.counters.countEviction(of: record, now: now)
         items.noteRemoval(of: record, hash, Removal(.evicted, at: now.unixSeconds), now)
+        items.tenantEvictions.count(record)
         if !followsPeer {
             evictionLog.notifyObserver(
                 of: hash,

@@ -15,6 +15,9 @@ extension Shard {
     /// The usage of each tenant that has items in this shard.
     public var tenantShares: [UInt32: TenantShare] { items.shares }
 
+    /// The evictions of each tenant since the last call.
+    package mutating func takeTenantEvictions() -> [UInt32: UInt64] { items.tenantEvictions.take() }
+
     /// Removes a tenant's items from a slice without tombstones. Tenant 0 stands for items without a tenant. `version`
     /// counts as a write's, so later writes get higher ones.
     ///
