@@ -86,7 +86,7 @@ class ApiTest(ClusterTest):
             self.nodes.start(name)
         self.nodes.wait_ready()
         self.nodes.wait_settled()
-        for step in (self.items, self.traffic, self.keys, self.drains, self.feed, self.loss):
+        for step in (self.items, self.traffic, self.tenants, self.keys, self.drains, self.feed, self.loss):
             step()
         for name in ("access", "status", "settings", "figures", "doctor", "settings/compare", "reload", "brake/release"):
             self.ask(name)
@@ -141,6 +141,28 @@ class ApiTest(ClusterTest):
         self.assertEqual(self.ask("traffic", node="n3")["hotKeys"], [])
         self.until("the tenant's memory", lambda: [row for row in self.ask("memory")["tenants"] if row["bytes"]])
 
+    def tenants(self) -> None:
+        shop, subscription = self.talk("n2", "shop"), {"tenant": "shop", "id": 1}
+        self.assertEqual(self.ask("tenants/watch", subscription)["missingMembers"], [])
+        self.until("a request", lambda: shop.get("cart/secret") and self.ask("tenants/watch", subscription)["requests"])
+        (row,) = self.ask("tenants", tenant="shop")["tenants"]
+        self.assertIn("127.0.0.1", [host["name"] for host in row["hosts"]])
+        self.assertEqual(row["lastFlush"]["detail"], "flush of all tenants from 127.0.0.1 by token ann")
+        self.assertNotIn("hosts", self.ask("tenants", node="n2")["tenants"][0])
+        page = self.ask("tenants/keys", {"tenant": "shop"})
+        keys = page["keys"]
+        while "cursor" in page:
+            page = self.ask("tenants/keys", {"tenant": "shop", "cursor": page["cursor"]}, via="n3")
+            keys += page["keys"]
+        self.assertEqual(keys, [{"key": "cart/secret", "bytes": 100}])
+        self.ask("tenants/keys", {"tenant": "shop", "cursor": "AAAA"}, status=400)
+        self.assertIn("did you mean 'shop'", self.ask("history", tenant="shpo", status=409)["detail"])
+        self.ask("history", tenant="shop")
+        self.assertEqual(self.ask("events", via="n2", tenant="shop")["events"][0]["flush"]["prefixes"], ["a:"])
+        for query in ("", "?node=n1"):
+            anonymous = nodes.http_get(self.nodes.node("n2").admin, "/v1/events" + query)[1]
+            self.assertTrue("(hidden)" in anonymous and "a:b" not in anonymous, anonymous)
+
     def keys(self) -> None:
         old = self.ask("keyring")["keys"][0]
         self.ask("keyring/install")
@@ -186,7 +208,7 @@ class ApiTest(ClusterTest):
         self.until("n3 down", lambda: "refusal" not in self.ask("preview", act="forget", target="n3"))
         self.ask("forget", {"node": "n3"})
 
-    def test_a_restart_is_an_event_and_a_gap_and_loses_no_task(self) -> None:
+    def test_a_restart_is_an_event_and_loses_no_task_or_sample(self) -> None:
         self.start(3)
         task = self.ask("drain", {"node": "n3"}, status=202)
         self.ask("undrain", {"node": "n3"})
@@ -197,7 +219,7 @@ class ApiTest(ClusterTest):
         self.nodes.start("n2")
         self.nodes.wait_ready()
         self.until("the task at n2", lambda: [one["id"] for one in self.ask("tasks", via="n2")["tasks"]] == [task["id"]])
-        self.assertLess(self.ask("history", since=whole["unixSeconds"] - 1)["samples"][0]["told"], 3)
-        self.assertNotIn(whole["unixSeconds"], [one["unixSeconds"] for one in self.ask("history", node="n2")["samples"]])
+        self.assertEqual(self.ask("history", since=whole["unixSeconds"] - 1)["samples"][0], whole)
+        self.assertIn(whole["unixSeconds"], [one["unixSeconds"] for one in self.ask("history", node="n2")["samples"]])
         types = [event["type"] for event in self.ask("events")["events"] if event.get("member") == "n2"]
         self.assertEqual([kind for kind in types if kind in ("stopped", "down", "restarted")], ["stopped", "restarted"])

@@ -169,8 +169,8 @@ class GatewayTest(Gateways):
         cluster = self.cluster()
 
         def count_events(name: str) -> int:
-            """Without a node's notes of its own pauses, which a busy host causes."""
-            return sum(event["type"] != "stalled" for event in cluster.events(name))
+            """Without a node's notes of its own pauses, which a busy host causes, and those of gateways."""
+            return sum(event["type"] != "stalled" and "gateway" not in event for event in cluster.events(name))
 
         def traces() -> list[object]:
             return [(cluster.metrics(name)["henge_log_index"], count_events(name)) for name in cluster.clients()]

@@ -254,6 +254,16 @@ enum FrameSamples {
         TopologyRequest(knownVersion: random.next()).append(to: &question)
         topology(&random).append(to: &update)
         all += [question.array(), update.array()]
+        var summary = GatewayNews.Summary(name: "web1", version: "0.7.0", phase: .started)
+        var counts = TenantCounts()
+        (counts.hits, counts.buckets[3], counts.nanoseconds) = (7, 7, random.next())
+        summary.tenants = [counts, TenantCounts()].map { .init(name: "shop", connections: 2, counts: $0) }
+        let flush = ClientFlush(tenant: 5, user: "ann", address: "10.0.0.1", began: 9)
+        for news in [GatewayNews.summary(summary), .flush(flush), .requests(tenant: 5, lines: [1]), .watched([5, 6])] {
+            var buffer = ByteBuffer()
+            news.append(to: &buffer)
+            all.append(buffer.array())
+        }
         for kind in (1...10).filter({ $0 != 7 }) {
             all.append(entry(EntryFrame.Kind(rawValue: UInt8(kind)) ?? .stored, &random))
         }
@@ -461,6 +471,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
         message.append(to: &buffer)
     case .topologyRequest: try TopologyRequest(body).append(to: &buffer)
     case .topology: try TopologyUpdate(body).append(to: &buffer)
+    case .gatewayNews: try GatewayNews(body).append(to: &buffer)
     case .exchange, .exchangeReply:
         let start = Frame.begin(kind, in: &buffer)
         // The body already includes the length of its fields.

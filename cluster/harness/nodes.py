@@ -326,7 +326,7 @@ class Cluster:
         return next(member for member in self.status(via)["members"] if member["name"] == name)
 
     def events(self, name: str) -> list[dict[str, Any]]:
-        """The last membership events of a node since its start."""
+        """The last events that a node keeps, which include those of its earlier processes."""
         code, body = http_get(self.node(name).admin, "/v1/events")
         if code != 200:
             raise ValueError(f"/v1/events of {name} answered {code}: {body[:200]}")

@@ -181,7 +181,7 @@ package final class AdminGate: Sendable {
     func noteRefusedFeed() { state.withLock { $0.feedsRefused += 1 } }
 
     /// The entries of all kinds, sorted by time.
-    var changes: [ChangeReport] {
+    package var changes: [ChangeReport] {
         state.withLock { state in Deed.allCases.flatMap { state.deeds[$0] ?? [] } }
             .sorted { $0.unixMilliseconds < $1.unixMilliseconds }
     }

@@ -154,13 +154,14 @@ package struct AdminRouter: Sendable {
             // A caller on the admin socket is fully trusted, and so is the name that it sends. Its uid often identifies
             // no person.
             if case .socket = request.origin, let sender = request.sender { change.who += " (\(sender.prefix(63)))" }
-            if route.showsKeys, !gate.access(request.origin, authorization: request.authorization).readsValues {
-                call.mask = administration.asNode?.sessionMask
-            }
+            let access = gate.access(request.origin, authorization: request.authorization)
+            if route.showsKeys, !access.readsValues { call.mask = administration.asNode?.sessionMask }
+            call.seesKeys = access.keys
             call.caller = "\(change.who) from \(change.from)"
-            let response = await answer(call)
+            let caller = AdminCaller(who: change.who, origin: request.origin)
+            let response = await AdminCaller.current.withValue(caller) { [call] in await answer(call) }
             change.result = response.reason ?? change.result
-            if role > .read { gate.note(change, as: route.isAboutValue ? .value : .change) }
+            if role > .read { gate.note(change, as: route.isRepeated ? .value : .change) }
             return response
         case .refused(let problem, let isLate):
             await refuse(change.what, request, problem, isLate: isLate)
@@ -171,6 +172,10 @@ package struct AdminRouter: Sendable {
     /// Handles a request that another member forwarded. The response covers this node only; it is not fanned out.
     package func answer(member target: String) async -> (status: Int, body: [UInt8]) {
         if target == Self.reloadQuestion { return await reloadForMember() }
+        if let question = MemberQuestion(target: target), let node = administration.asNode {
+            let response = Self.json(await node.answer(question))
+            return (response.status, response.body)
+        }
         let (path, query) = Query.split(target)
         guard let route = Route(rawValue: path), route.isForMembers, !query.has("node") else { return (404, []) }
         let request = AdminRequest(method: "GET", target: target, host: nil, origin: .address(.v4(127 << 24 | 1)))
@@ -220,6 +225,7 @@ package struct AdminRouter: Sendable {
         var caller = "-"
         /// Nil if the caller may see session ids.
         var mask: SessionMask?
+        var seesKeys = true
 
         func response(_ report: some MaskableReport) -> AdminResponse {
             AdminRouter.json(mask.map(report.masked(by:)) ?? report)
@@ -333,6 +339,9 @@ package struct AdminRouter: Sendable {
             if call.route == .traffic { return try call.response(TrafficReport.self, in: answer.body) }
             if call.route == .memory { return try call.response(MemoryReport.self, in: answer.body) }
         }
+        if call.route == .events, !call.seesKeys, answer.status == 200 {
+            return Self.json((try? JSONDecoder().decode(EventList.self, from: Data(answer.body)))?.withoutKeys)
+        }
         let type =
             answer.status >= 400 ? Self.problemType : call.route == .metrics ? Self.metricsType : "application/json"
         return AdminResponse(status: answer.status, contentType: type, body: answer.body)
@@ -398,12 +407,19 @@ package struct AdminRouter: Sendable {
         case .ring: return Self.json(await node.ring(key: query.has("key") ? try query.key() : nil))
         case .events:
             var list = await node.events(call.reach, changes: gate.changes)
-            if query.has("changes") { list.events = [] }
-            return Self.json(list)
+            if query.has("changes") { list.events.removeAll { $0.node == nil } }
+            if let tenant = try query.text("tenant") { list = list.about(tenant: tenant) }
+            return Self.json(call.seesKeys ? list : list.withoutKeys)
         case .keyring: return Self.json(try await node.keyRing())
         case .figures: return Self.json(await node.statistics())
         case .overview: return Self.json(await node.overview())
-        case .history: return Self.json(await node.history(call.reach, since: try query.number("since")))
+        case .history:
+            let since: UInt64 = try query.number("since")
+            if let name = try query.text("tenant") { return Self.json(try await node.history(of: name, since: since)) }
+            return Self.json(await node.history(call.reach, since: since))
+        case .tenants: return Self.json(try await node.tenants(call.reach, named: try query.text("tenant")))
+        case .tenantKeys: return Self.json(try await node.keys(try call.decoded()))
+        case .tenantWatch: return Self.json(try await node.watch(try call.decoded()))
         case .traffic: return call.response(await node.traffic(call.reach))
         case .memory: return call.response(await node.memory(call.reach))
         case .live:

@@ -30,7 +30,9 @@ struct LiveFeed: Sendable {
                 if access.role == nil { return }
                 try await send("overview", await administration.overview())
                 let news = cursor.advance(to: await administration.events(.cluster, changes: gate.changes))
-                if round == 0 || !news.events.isEmpty || !news.changes.isEmpty { try await send("events", news) }
+                if round == 0 || !news.events.isEmpty || !news.changes.isEmpty {
+                    try await send("events", access.keys ? news : news.withoutKeys)
+                }
                 if round % Self.slowRounds == 0 {
                     if access.keys {
                         var all = await administration.traffic(.cluster)

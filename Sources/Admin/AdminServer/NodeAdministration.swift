@@ -41,7 +41,7 @@ extension NodeAdministration {
 }
 
 /// What the admin port asks of a node only.
-package protocol NodeAdministration: ProcessAdministration {
+package protocol NodeAdministration: ProcessAdministration, TenantAdministration {
     /// The cluster as this node sees it.
     func status() async -> ClusterStatus
 
@@ -122,7 +122,7 @@ package protocol NodeAdministration: ProcessAdministration {
     /// The settings of all members. Takes a second if one does not respond.
     func compareSettings() async throws(AdministrationError) -> SettingsComparison
 
-    /// The node's last events, with `changes`, which were made through it, and those made through others.
+    /// The node's own events and `changes`, which were made through it; for the cluster, also those of the others.
     func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList
 
 }

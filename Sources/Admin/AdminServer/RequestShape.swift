@@ -27,6 +27,8 @@ struct RequestShape {
         case .bridgeStep:
             fields = ["step", "force", "allowShortConnections", "allowLoss", "ignore", "allowItems", "flush"]
         case .bridgeKeys: fields = ["cursor"]
+        case .tenantKeys: fields = ["tenant", "cursor"]
+        case .tenantWatch: fields = ["tenant", "id"]
         default: break
         }
     }

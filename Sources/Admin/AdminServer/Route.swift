@@ -17,6 +17,9 @@ enum Route: String, CaseIterable {
     case overview = "/v1/overview"
     case history = "/v1/history"
     case traffic = "/v1/traffic"
+    case tenants = "/v1/tenants"
+    case tenantKeys = "/v1/tenants/keys"
+    case tenantWatch = "/v1/tenants/watch"
     case memory = "/v1/memory"
     case live = "/v1/live"
     case log = "/v1/log"
@@ -68,13 +71,26 @@ enum Route: String, CaseIterable {
                 "Returns each node's share of the ring; '?key=KEY&tenant=TENANT' adds the placement of a key."
             )
         case .tasks: ("GET", .read, "Lists running drains and restarts, and the last 50 finished ones.")
-        case .events: ("GET", .read, "Lists membership events and the admin changes made through any node.")
+        case .events:
+            (
+                "GET", .read,
+                "Lists membership events, flushes, gateways' events and admin changes; '?tenant=NAME' filters."
+            )
         case .settings: ("GET", .read, "Lists this node's settings and the source of each value.")
         case .keyring: ("GET", .read, "Lists the ids of the cluster keys and the nodes that have each key.")
         case .figures: ("GET", .read, "Returns this node's request, latency and memory statistics.")
         case .overview: ("GET", .read, "Returns the cluster status and each node's current statistics.")
         case .history:
-            ("GET", .read, "Returns cluster-wide statistics for the last hour; '?since=UNIX-SECONDS' limits the range.")
+            (
+                "GET", .read,
+                "Returns the cluster's last hour, or the last day of '?tenant=NAME'; '?since=UNIX-SECONDS' limits the range."
+            )
+        case .tenants:
+            ("GET", .read, "Returns each application's current statistics; '?tenant=NAME' returns one, with its hosts.")
+        case .tenantKeys:
+            ("POST", .admin, #"Lists an application's keys in pages: {"tenant":"NAME"}, then also with "cursor"."#)
+        case .tenantWatch:
+            ("POST", .admin, #"Returns an application's requests since the last call with {"tenant":"NAME","id":N}."#)
         case .traffic: ("GET", .read, "Returns the hot keys, prefixes and tenants of the last minute.")
         case .memory: ("GET", .read, "Returns what fills the cache, and the predicted hit ratio at other capacities.")
         case .live: ("GET", .read, "Streams the overview, events, history and traffic as server-sent events.")
@@ -135,6 +151,9 @@ enum Route: String, CaseIterable {
 
     /// Whether it reads or writes a value.
     var isAboutValue: Bool { [.value, .valueSet, .valueDelete].contains(self) }
+
+    /// Whether it concerns single items or pages of keys, so that the audit trail only counts its repeats.
+    var isRepeated: Bool { isAboutValue || [.tenantKeys, .tenantWatch].contains(self) }
 
     /// Whether a member may forward it to another.
     var isForMembers: Bool {

@@ -13,6 +13,7 @@ extension ControlPlane {
     package var leaseUntil: Instant { cluster.leaseUntil }
     package var topology: Topology { publisher.topology }
     package var clusterID: UInt64? { recovery.clusterID(cluster) }
+    package var journal: MembershipJournal { events.journal }
     package var clusterVersion: ClusterVersion { cluster.clusterVersion }
     package var clusterSettings: ClusterSettings { cluster.profiles.settings }
     package var replicas: Int { cluster.replicas }

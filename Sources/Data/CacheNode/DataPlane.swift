@@ -139,6 +139,7 @@ package struct DataPlane: ~Copyable {
 
     /// The connection is closed. Its writes still take effect; replies are dropped.
     package mutating func close(_ session: ClientSession) {
+        if !session.isGone { session.account?.connections -= 1 }
         session.isGone = true
         sessions.responder.budget.close(session)
         sessions.watchers.remove(session)
@@ -229,7 +230,26 @@ package struct DataPlane: ~Copyable {
         router.flush(.administrator(finish), scope: .matching(filter), exptime: 0, &sessions.responder, &turn)
     }
 
+    /// Fetches the next keys of a tenant in the whole cluster. `finish` is called once, with nil if a primary is silent.
+    package mutating func list(
+        tenant: UInt32,
+        from cursor: KeyPage.Cursor,
+        _ turn: inout Turn,
+        finish: @escaping (KeyPage?) -> Void
+    ) {
+        guard router.hasRoomForListing else { return finish(nil) }
+        let bytesMax = ListingRequest.partBytesMax
+        let query = ListingQuery(cursor: cursor.position, tenant: tenant, bytesMax: bytesMax, isLocal: false)
+        router.list(.administrator(finish), query, &sessions.responder, &turn)
+    }
+
     // MARK: - Logins
+
+    /// Has an open session's requests counted for the client's address.
+    package mutating func noteAddress(_ address: IPAddress, of session: ClientSession) {
+        session.peer = address
+        sessions.responder.assignAccount(to: session)
+    }
 
     /// Opens the session of a new client connection.
     ///
@@ -453,7 +473,15 @@ package struct DataPlane: ~Copyable {
     }
 
     /// What this worker has counted for tenants so far, by number.
-    package var tenantCounters: [UInt32: CommandCounters] { sessions.responder.metrics.tenantCounters }
+    package var tenantCounters: [UInt32: CommandCounters] { sessions.responder.metrics.accounts.commands }
+
+    /// What tenants' clients have done since the last call.
+    package mutating func drainUsage() -> [ClientUsage] { sessions.responder.metrics.accounts.drain() }
+
+    package var hasEndedFlushes: Bool { !sessions.responder.metrics.flushes.isEmpty }
+
+    /// The clients' flushes that have ended since the last call. The shell sets their `ended`.
+    package mutating func takeEndedFlushes() -> [ClientFlush] { sessions.responder.metrics.takeFlushes() }
 
     /// Resets the counters of one tenant, or all counters if `tenant` is 0.
     package mutating func resetCounters(tenant: UInt32 = 0) {
@@ -474,7 +502,8 @@ package struct DataPlane: ~Copyable {
     package var latencyStatistics: Latencies { sessions.responder.metrics.latencies.pointee }
 
     /// Records the duration of an event-loop iteration as the latency of the requests that it answered immediately.
-    package func endTurn(nanoseconds: UInt64) {
+    package mutating func endTurn(nanoseconds: UInt64) {
+        sessions.responder.metrics.accounts.endTurn(nanoseconds: nanoseconds)
         sessions.responder.metrics.latencies.pointee.endTurn(nanoseconds: nanoseconds)
     }
 

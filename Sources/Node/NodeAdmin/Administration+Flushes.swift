@@ -11,7 +11,10 @@ import Settings
 extension Administration {
     package func flush(_ request: PrefixFlushRequest) async throws(AdministrationError) {
         try await checkService(tenant: request.tenant)
-        switch await node.flush(try filter(of: request)) {
+        let (filter, began) = (try filter(of: request), node.shared.now)
+        let result = await node.flush(filter)
+        await noteFlush(request, began: began, isComplete: result == .done)
+        switch result {
         case .done: return
         case .awaitsSweep:
             throw .refused(
@@ -24,6 +27,19 @@ extension Administration {
         case .failed:
             throw .unavailable("some slices could not be flushed: check 'henge status', and flush again")
         }
+    }
+
+    /// Records a flush of the present `AdminCaller` that has just ended. Without prefixes or exceptions it is a full one.
+    func noteFlush(_ request: PrefixFlushRequest, began: Now, isComplete: Bool) async {
+        func masked(_ list: [KeyBytes]) -> [String]? {
+            list.isEmpty ? nil : list.map { sessionMask.masked($0.description) }
+        }
+        let caller = AdminCaller.current.get()
+        var flush = FlushReport(tenant: request.tenant, user: caller?.who, byOperator: true, complete: isComplete)
+        (flush.prefixes, flush.except) = (masked(request.prefixes), masked(request.except))
+        if request.exceptSessions { flush.exceptSessions = true }
+        let times = began.unixMilliseconds...max(began.unixMilliseconds, node.shared.now.unixMilliseconds)
+        await eventKeeper.record(EventReport(flush, host: caller?.address ?? nodeSettings.name, during: times))
     }
 
     package func preview(_ request: PrefixFlushRequest) async throws(AdministrationError) -> Preview {

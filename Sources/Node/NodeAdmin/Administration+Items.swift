@@ -19,7 +19,15 @@ extension Administration {
             return try await ItemClient(node: node, tenant: key.tenant).run(request)
         case .flush(let tenant):
             try await checkService(tenant: tenant)
-            return try await ItemClient(node: node, tenant: tenant).run(request)
+            let (flush, began) = (PrefixFlushRequest(tenant: tenant), node.shared.now)
+            do throws(AdministrationError) {
+                _ = try await ItemClient(node: node, tenant: tenant).run(request)
+            } catch {
+                await noteFlush(flush, began: began, isComplete: false)
+                throw error
+            }
+            await noteFlush(flush, began: began, isComplete: true)
+            return []
         }
     }
 

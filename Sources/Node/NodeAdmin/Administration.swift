@@ -24,6 +24,9 @@ package final class Administration: NodeAdministration {
     let node: Node
     let nodeSettings: NodeSettings
     let others: MemberReports
+    let eventKeeper: EventKeeper
+    let historyKeeper: HistoryKeeper
+    let tenantReporter: TenantReporter
     private let writer: LogWriter
     private let arena: SharedArena?
     private let allowedBytes = NodeSettings(host: .current(environment: [:])).memoryBytesUnthrottled
@@ -49,7 +52,8 @@ package final class Administration: NodeAdministration {
         running: RunningSettings,
         restarts: RestartTasks,
         arena: SharedArena?,
-        writer: LogWriter
+        writer: LogWriter,
+        logger: Logger
     ) {
         self.restarts = restarts
         self.node = node
@@ -59,6 +63,9 @@ package final class Administration: NodeAdministration {
         self.writer = writer
         isZoneExpected = settings.zone.isEmpty && getenv("HENGE_ZONE") != nil
         others = MemberReports(node: node)
+        eventKeeper = EventKeeper(node: node, others: others, directory: settings.dataDirectory, logger: logger)
+        historyKeeper = HistoryKeeper(node: node, others: others, directory: settings.dataDirectory, logger: logger)
+        tenantReporter = TenantReporter(node: node, others: others)
         prefixWatch = PrefixWatch(shared: node.shared)
         recorder = StatisticsRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
         profiler = MemoryProfiler(shared: node.shared, separator: settings.prefixSeparator)
@@ -150,7 +157,7 @@ package final class Administration: NodeAdministration {
     }
 
     /// This node's report, followed by those of the other members if the request covers the cluster.
-    private func parts<Report: Decodable>(
+    func parts<Report: Decodable>(
         _ own: Report,
         _ target: String,
         _ reach: Reach,
@@ -360,7 +367,24 @@ package final class Administration: NodeAdministration {
     package func settings() async -> SettingsReport { running.report(keyRing: node.shared.keyIDs) }
 
     /// Takes samples of the node's statistics until it is cancelled.
-    package func keepHistory() async { await recorder.run() }
+    package func keepHistory() async { await recorder.run { await historyKeeper.add($0) } }
+
+    /// Records events, and exchanges them with the other members, until it is cancelled.
+    package func keepEvents(of gate: AdminGate) async {
+        while !Task.isCancelled {
+            await tenantReporter.advance()
+            await eventKeeper.advance(changes: gate.changes)
+            try? await Task.sleep(for: .seconds(1))
+        }
+    }
+
+    /// Call it when the node has ended. It waits only briefly for the disk, because clients wait during a hot restart.
+    package func saveEventsAndHistory(of gate: AdminGate, isRestarting: Bool) async {
+        await RecordFile.waiting(atMost: .milliseconds(isRestarting ? 50 : 500)) { [self] in
+            await historyKeeper.finish()
+            await eventKeeper.finish(changes: gate.changes)
+        }
+    }
 
     /// Simulates other capacities until it is cancelled.
     package func predictHitRatios() async { await profiler.simulate() }
@@ -394,12 +418,16 @@ package final class Administration: NodeAdministration {
     package func log() async -> LogReport { LogReport(node: nodeSettings.name, lines: writer.tail) }
 
     package func history(_ reach: Reach, since: UInt64) async -> HistoryReport {
-        let own = recorder.history(since: since)
+        let own = await historyKeeper.ownHistory(since: since)
         guard reach == .cluster else { return own }
-        return HistoryReport(
+        var sum = HistoryReport(
             node: own.node,
             sum: await parts(own, "/v1/history?since=\(since)", reach, isPatient: since == 0)
         )
+        if sum.samples.contains(where: { $0.told < $0.members }) {
+            sum.complete(from: await historyKeeper.sums(tenant: nil, since: since))
+        }
+        return sum
     }
 
     /// The node's own prefixes count before the cluster has adopted them.
@@ -482,23 +510,11 @@ package final class Administration: NodeAdministration {
     }
 
     package func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
-        let snapshot = await node.snapshot()
-        // An event has only the id of a suspect's accuser, so look up its name for display.
-        let names = snapshot?.members.map { ($0.record.id, $0.record.name) } ?? []
-        let reports = snapshot?.journal.entries.map { entry in
-            EventReport(entry) { id in names.first { $0.0 == id }?.1 ?? "\(id)" }
-        }
-        var list = EventList(
-            node: nodeSettings.name,
-            events: reports ?? [],
-            dropped: snapshot?.journal.dropped ?? 0,
-            changes: changes
-        )
-        for index in changes.indices { list.changes[index].node = nodeSettings.name }
-        list.changes = await parts(list, "/v1/events?changes", reach).flatMap(\.changes).sorted {
-            $0.unixMilliseconds < $1.unixMilliseconds
-        }
-        return list
+        await eventKeeper.collect(changes: changes)
+        guard reach == .cluster else { return await eventKeeper.ownEvents }
+        let living = await node.otherLivingMembers()
+        let reports: [String: EventList] = await others.ask("/v1/events?changes", of: living)
+        return await eventKeeper.events(with: Array(reports.values))
     }
 
     package func metrics() async -> String {
@@ -511,7 +527,7 @@ package final class Administration: NodeAdministration {
             settingsHash: running.comparedHash,
             allowedBytes: allowedBytes,
             storeBytes: arena?.occupiedBytes ?? 0
-        ) + Metrics.text(unusableFiles: running.unusableFileCount)
+        ) + Metrics.text(ofTenants: tenantReporter) + Metrics.text(unusableFiles: running.unusableFileCount)
     }
 
     package func liveness() async -> Bool { await node.isLively() }

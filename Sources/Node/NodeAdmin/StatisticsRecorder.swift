@@ -9,12 +9,10 @@ import NodeRuntime
 import Reactor
 import Synchronization
 
-/// This node's statistics over time: rates of the last seconds, traffic of the last minute, and an hour of history.
+/// This node's statistics over time: rates of the last seconds, traffic of the last minute, and samples for the history.
 final class StatisticsRecorder: Sendable {
     private typealias Reading = (report: StatisticsReport, at: Instant)
 
-    /// Some 100 bytes each.
-    private static let samplesMax = Int(3600 / HistoryReport.intervalSeconds)
     /// Rates start at the newest reading of at least this age. Without requests it can be ten seconds old.
     private static let rateMilliseconds: UInt64 = 1500
     /// The minimum interval between stored readings, however often statistics are requested.
@@ -23,7 +21,6 @@ final class StatisticsRecorder: Sendable {
     private let node: Node
     private let name: String
     private let readings = Mutex<[Reading]>([])
-    private let samples = Mutex<[HistoryReport.Sample]>([])
     private let lastMinute: Mutex<Traffic>
 
     /// - Parameter separator: what ends a key's prefix.
@@ -34,7 +31,7 @@ final class StatisticsRecorder: Sendable {
     }
 
     /// Takes a sample at each full ten seconds of the wall clock, as all nodes do, until it is cancelled.
-    func run() async {
+    func run(_ keep: (HistoryReport.Sample) async -> Void) async {
         let interval = HistoryReport.intervalSeconds * 1000
         var last = read(await node.members())
         while true {
@@ -49,19 +46,10 @@ final class StatisticsRecorder: Sendable {
                 members: members.count(where: \.record.isLiving)
             )
             sample.bytes = now.report.bytes
-            samples.withLock { [sample] samples in
-                // The clock may have been set back.
-                samples.removeAll { $0.unixSeconds >= sample.unixSeconds }
-                if samples.count == Self.samplesMax { samples.removeFirst() }
-                samples.append(sample)
-            }
+            await keep(sample)
             lastMinute.withLock { $0.add(node.shared.takeSamples()) }
             last = now
         }
-    }
-
-    func history(since: UInt64) -> HistoryReport {
-        HistoryReport(node: name, samples: samples.withLock { $0.filter { $0.unixSeconds > since } })
     }
 
     func statistics() async -> StatisticsReport { read(await node.members()).report }
@@ -151,6 +139,9 @@ final class StatisticsRecorder: Sendable {
         gateways.localReads = facts.commands.gatewayLocalReads
         gateways.errors = reported.reads.errors + reported.writes.errors
         gateways.counts = zip(reported.reads.histogram.buckets, reported.writes.histogram.buckets).map(+)
+        gateways.connections = node.shared.tenantRegister.withState {
+            UInt64($0.roster.gateways.values.reduce(0) { $0 + ($1.isFollowing ? $1.connections : 0) })
+        }
         report.gateways = gateways
         let cacheAside = node.shared.cacheAsideReports
         if !cacheAside.isEmpty { report.cacheAside = cacheAside }

@@ -326,6 +326,11 @@ package final class Node: Restartable {
     /// The members, sorted by name, without scanning the slices; empty if the node has ended.
     package func members() async -> [MemberView] { await look { $0.memberViews($1) } ?? [] }
 
+    /// The last membership events, also after the end.
+    package func journal() async -> MembershipJournal? {
+        await look { plane, _ in plane.journal } ?? outcome.state.withLock { $0.last?.journal }
+    }
+
     /// The placement of a key in its stored form (`StoredKey`); nil if the node has ended.
     package func placement(of key: [UInt8]) async -> KeyPlacement? {
         await look { plane, _ in plane.placement(of: key) }
@@ -351,14 +356,25 @@ package final class Node: Restartable {
 
     /// Flushes the matching keys in the whole cluster. A worker that stops meanwhile never reports, so that counts as a failure.
     package func flush(_ filter: FlushFilter) async -> PrefixFlushResult {
-        let (results, continuation) = AsyncStream.makeStream(of: PrefixFlushResult.self)
+        await askWorker { .flush(filter, finish: $0) } ?? .failed
+    }
+
+    /// The next keys of a tenant in the whole cluster; nil if a primary does not respond.
+    package func list(tenant: UInt32, from cursor: KeyPage.Cursor) async -> KeyPage? {
+        await askWorker { .list(tenant: tenant, cursor, finish: $0) } ?? nil
+    }
+
+    private func askWorker<Answer: Sendable>(
+        _ message: (@escaping @Sendable (Answer) -> Void) -> WorkerPort.Message
+    ) async -> Answer? {
+        let (results, continuation) = AsyncStream.makeStream(of: Answer.self)
         let timeout = Task {
             try await Task.sleep(for: .milliseconds(2 * shared.configuration.dataPlane.requestMilliseconds))
             continuation.finish()
         }
         defer { timeout.cancel() }
-        shared.workers[0].post(.flush(filter) { continuation.yield($0) })
-        return await results.first { _ in true } ?? .failed
+        shared.workers[0].post(message { continuation.yield($0) })
+        return await results.first { _ in true }
     }
 
     /// Applies reloaded settings.

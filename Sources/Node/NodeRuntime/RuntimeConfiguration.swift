@@ -66,6 +66,8 @@ package struct RuntimeConfiguration: Sendable {
     package var gossip: GossipTransport
     /// The cluster keys; nil if cluster traffic is unencrypted.
     package var keyRing: KeyRing?
+    /// The program's version, which a gateway reports to the nodes.
+    package var version = ""
     /// Only `stats settings` uses these two.
     package var backlog = 1024
     package var prefixSeparator = ":"

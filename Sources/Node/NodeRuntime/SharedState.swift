@@ -17,6 +17,7 @@ package final class SharedState: Sendable {
     package let openMisses: OpenMisses
     package let keptDeletes: KeptDeletes
     package let gateways = GatewayRegister()
+    package let tenantRegister = TenantRegister()
     package let relays = RelayRegister()
     let workers: [WorkerPort]
     let control: ControlPort
@@ -350,6 +351,8 @@ final class WorkerPort: Sendable {
         case resetCounters(tenant: UInt32)
         /// An operator's flush by prefix; see `DataPlane.flush`.
         case flush(FlushFilter, finish: @Sendable (PrefixFlushResult) -> Void)
+        /// An operator's listing; see `DataPlane.list`.
+        case list(tenant: UInt32, KeyPage.Cursor, finish: @Sendable (KeyPage?) -> Void)
         /// No new clients; open connections close when they are idle.
         case drainClients
         /// Post `confirmed` once no reply from before this message is still to be sent.

@@ -245,6 +245,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         gateways?.advance()
         deliver()
         if watchedTopics != 0 { plane.pointee.advanceWatchers(now: turn.pointee.context.now) }
+        if plane.pointee.hasEndedFlushes { noteFlushes() }
         let areOutdated = areAnswersOutdated(since: began)
         if areOutdated {
             links.abandonAnswers()
@@ -313,6 +314,16 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
     }
 
+    /// A gateway reports flushes at once, so that its crash cannot hide one.
+    private func noteFlushes() {
+        let now = turn.pointee.context.now
+        for var flush in plane.pointee.takeEndedFlushes() {
+            flush.ended = max(flush.began, now.unixMilliseconds)
+            shared.tenantRegister.note(flush, via: nil)
+        }
+        if shared.shards == nil { shared.control.waker.wake() }
+    }
+
     /// Sends the frames for other nodes. Returns true if they are corked until the next iteration instead.
     private func flushLinks(began: Instant, isUrgent: Bool) -> Bool {
         let bytes = links.urgentBytes
@@ -363,6 +374,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         case .complete(let completions):
             for completion in completions { plane.pointee.complete(completion, &turn.pointee) }
         case .flush(let filter, let finish): plane.pointee.flush(filter, &turn.pointee, finish: finish)
+        case .list(let tenant, let cursor, let finish):
+            plane.pointee.list(tenant: tenant, from: cursor, &turn.pointee, finish: finish)
         case .resetCounters(let tenant):
             plane.pointee.resetCounters(tenant: tenant)
             port.counters.store(tenants: plane.pointee.tenantCounters)
@@ -496,6 +509,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             dateInput(of: client, connection.session)
             if let peer = try? Socket.peerEndpoint(of: client.descriptor) {
                 connection.session.address = UInt64(truncatingIfNeeded: peer.address.hashValue)
+                plane.pointee.noteAddress(peer.address, of: connection.session)
             } else if !connection.activity.isLocal {
                 // It has been reset. Without the address a refill cannot be told from an update, so its key counts as changed.
                 plane.pointee.noteConnected(connection.session, at: Instant(nanoseconds: 0), now: loop.now.instant)
@@ -701,6 +715,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             let isSlow = connection.loginTimerStart.nanoseconds < before(Self.loginSeconds)
             if isSlow || connection.openedAt.nanoseconds < before(Self.queuedLoginSecondsMax) { close(connection) }
         }
+        shared.tenantRegister.add(plane.pointee.drainUsage(), worker: Int(index), now: now)
         let isIdle = connections.isEmpty && gateways == nil
         sweepAt = isIdle ? .distantFuture : now.advanced(byMilliseconds: Self.sweepMilliseconds)
     }

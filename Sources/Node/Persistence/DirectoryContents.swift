@@ -14,7 +14,7 @@ package struct DirectoryContents {
     /// The files that a node creates, replaces or deletes in its data directory.
     package static let fileNames =
         ["node.json", "cluster.log", "keyring", "store", KeptDeletesFile.name].flatMap { [$0, $0 + ".new"] } + [
-            LogFile.damagedName, "lock",
+            LogFile.damagedName, "lock", "events", "events.new", "history", "history.new",
         ]
 
     package let path: String

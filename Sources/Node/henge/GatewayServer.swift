@@ -11,6 +11,7 @@ import NodeAdmin
 import NodeRuntime
 import Persistence
 import Reactor
+import Release
 import Restarts
 import Settings
 import Startup
@@ -33,7 +34,8 @@ enum GatewayServer {
 
         let plan = try StartPlan(resolved, directory: nil)
         let (access, live) = (plan.access, plan.configuration.live)
-        let configuration = plan.configuration
+        var configuration = plan.configuration
+        configuration.version = Release.version
         let gate = AdminGate(
             access.tokens,
             certificates: access.adminCertificates,

@@ -169,7 +169,8 @@ enum Server {
             running: running,
             restarts: restarts,
             arena: memory.arena,
-            writer: writer
+            writer: writer,
+            logger: logger
         )
         observer.answers(
             by: AdminRouter(administration: administration, gate: gate, version: Release.version, hostNames: []),
@@ -179,6 +180,7 @@ enum Server {
         defer { diskTier.cancel() }
         if manifest != nil { try? await Task.sleep(for: adminDelay) }
         let history = Task { await administration.keepHistory() }
+        let journal = Task { await administration.keepEvents(of: gate) }
         let predictions = Task { await administration.predictHitRatios() }
         defer { predictions.cancel() }
         let prefixes = Task { [logger] in await administration.watchPrefixes(logger: logger) }
@@ -207,6 +209,9 @@ enum Server {
         let end = await node.ended()
         fileWatch.cancel()
         if case .stopped = end { saveSignal?.protectSaving() }
+        journal.cancel()
+        let isRestarting = if case .restarting = end { true } else { false }
+        await administration.saveEventsAndHistory(of: gate, isRestarting: isRestarting)
         if case .restarting(let routes) = end {
             throw restart.finish(node, tasks: own.encoded, flushLog: writer.flushBriefly) { $0.routes = routes }
         }

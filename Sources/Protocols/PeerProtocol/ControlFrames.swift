@@ -453,7 +453,7 @@ extension ControlMessage {
             self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
         case .hello, .request, .response, .entry, .acknowledgement, .offer, .refusal, .end, .exchange,
             .exchangeReply, .accesses, .pull, .comparison, .evictions, .repair, .gossip, .topologyRequest, .topology,
-            .leaseRequest, .lease, .grantRequest, .grant:
+            .leaseRequest, .lease, .grantRequest, .grant, .gatewayNews:
             return nil
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }

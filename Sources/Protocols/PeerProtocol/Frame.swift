@@ -67,6 +67,7 @@ public enum Frame {
         case lease = 57
         case grantRequest = 58
         case grant = 59
+        case gatewayNews = 70
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.

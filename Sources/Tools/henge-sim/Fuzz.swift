@@ -169,6 +169,7 @@ private struct FrameFuzzer {
         case .offer, .pull, .comparison, .refusal, .end: _ = try SliceMessage(kind, body)
         case .topologyRequest: _ = try TopologyRequest(body)
         case .topology: _ = try TopologyUpdate(body)
+        case .gatewayNews: _ = try GatewayNews(body)
         case .exchange, .exchangeReply: break
         default:
             guard case .log(let message, let stamp) = try ControlMessage(kind, body) else { return }

@@ -1,10 +1,10 @@
-/// One node's events, and the audit trail: the response to `GET /v1/events`.
+/// A node's membership events, the cluster's flushes and gateways' events, and the audit trail: the response to `GET /v1/events`.
 package struct EventList: Codable, Hashable, Sendable {
     /// The name of the node that answers; each node has events of its own.
     package var node: String
     /// The newest last.
     @Reported package var events: [EventReport]
-    /// Older ones since the node's start that are not kept any more.
+    /// The node's own events that are not kept any more.
     @Reported package var dropped: UInt64
     /// What people and programs changed through any node, or tried to; the newest last.
     @Reported package var changes: [ChangeReport]
@@ -14,6 +14,21 @@ package struct EventList: Codable, Hashable, Sendable {
         self.events = events
         self.dropped = dropped
         self.changes = changes
+    }
+
+    /// For callers who may not see keys.
+    var withoutKeys: EventList {
+        var list = self
+        list.events = events.map(\.withoutKeys)
+        return list
+    }
+
+    /// The events that concern a tenant, which include an operator's flushes of all tenants, and the changes that name it.
+    func about(tenant: String) -> EventList {
+        var list = self
+        list.events.removeAll { !$0.concerns(tenant: tenant) }
+        list.changes.removeAll { !$0.what.hasSuffix(" " + tenant) }
+        return list
     }
 }
 
@@ -27,16 +42,11 @@ package struct EventCursor: Sendable {
 
     /// `list` without the entries of the previous one. An entry is not new if only its count has risen.
     package mutating func advance(to list: EventList) -> EventList {
-        func first(_ change: ChangeReport) -> ChangeReport {
-            var change = change
-            change.times = 1
-            return change
-        }
         var news = list
-        news.events.removeAll(where: events.contains)
-        news.changes.removeAll { changes[$0.node]?.contains(first($0)) ?? false }
-        events = Set(list.events)
-        for (node, own) in Dictionary(grouping: list.changes, by: \.node) { changes[node] = Set(own.map(first)) }
+        news.events.removeAll { events.contains($0.first) }
+        news.changes.removeAll { changes[$0.node]?.contains($0.first) ?? false }
+        events = Set(list.events.map(\.first))
+        for (node, own) in Dictionary(grouping: list.changes, by: \.node) { changes[node] = Set(own.map(\.first)) }
         return news
     }
 }
@@ -66,15 +76,22 @@ package struct ChangeReport: Codable, Hashable, Sendable {
         self.result = result
     }
 
+    /// What it was before its repeats, which identifies it.
+    package var first: ChangeReport {
+        var change = self
+        change.times = 1
+        return change
+    }
+
     /// Whether both have the same request, caller, origin and result.
     func isLike(_ other: ChangeReport) -> Bool {
         (what, who, from, result) == (other.what, other.who, other.from, other.result)
     }
 }
 
-/// Something that happened to a member, as one node saw it.
+/// Something that happened to a member, as one node saw it; or a flush or a gateway's event, which all nodes show.
 package struct EventReport: Codable, Hashable, Sendable {
-    /// Counts the node's events since its start, from 1.
+    /// Counts the events of the node that recorded it, from 1.
     package var number: UInt64
     /// Milliseconds since 1970 by the node's clock.
     package var unixMilliseconds: UInt64
@@ -86,6 +103,23 @@ package struct EventReport: Codable, Hashable, Sendable {
     package var member: String?
     /// Further details, if any.
     package var detail: String?
+    /// The node that recorded it; nil for a membership event. The following fields are nil for those too.
+    package var node: String?
+    /// The name of the gateway, or else the address of the client or operator, or the node's name for its Unix sockets.
+    package var host: String?
+    package var flush: FlushReport?
+    package var gateway: GatewayEventReport?
+    /// How often it happened within a minute, and when it last ended.
+    package var times: Int?
+    package var lastUnixMilliseconds: UInt64?
+
+    /// What it was before its repeats, which identifies it.
+    package var first: EventReport {
+        var event = self
+        (event.times, event.lastUnixMilliseconds) = (nil, nil)
+        event.flush?.dueUnixMilliseconds = nil
+        return event
+    }
 
     package init(number: UInt64, unixMilliseconds: UInt64, type: String, member: String? = nil, detail: String? = nil) {
         self.number = number

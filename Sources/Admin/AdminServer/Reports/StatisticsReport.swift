@@ -51,6 +51,8 @@ package struct StatisticsReport: Codable, Hashable, Sendable {
         /// the buckets of `bounds`.
         package var errors: UInt64 = 0
         package var counts: [UInt64] = []
+        /// The client connections of those gateways.
+        @Reported package var connections: UInt64 = 0
 
         package init() {}
     }
@@ -177,12 +179,18 @@ package struct Rates: Codable, Hashable, Sendable {
         }
         if hits + misses > 0 { hitRatio = hits / (hits + misses) }
         if evictions > 0 { evictedAgeSeconds = rate(old.evictedSeconds, new.evictedSeconds) / evictions }
-        var left = buckets.reduce(0, +) * 0.99
-        for (bound, count) in zip(new.bounds, buckets) where left > 0 {
+        p99 = Self.p99(of: buckets, bounds: new.bounds)
+        shorten()
+    }
+
+    /// See the field `p99`.
+    package static func p99(of buckets: [Double], bounds: [UInt64]) -> UInt64? {
+        var (left, p99): (Double, UInt64?) = (buckets.reduce(0, +) * 0.99, nil)
+        for (bound, count) in zip(bounds, buckets) where left > 0 {
             p99 = bound
             left -= count
         }
-        shorten()
+        return p99
     }
 
     /// Adds up the rates of several nodes; nil if there are none.
@@ -209,7 +217,7 @@ package struct Rates: Codable, Hashable, Sendable {
         shorten()
     }
 
-    private mutating func shorten() {
+    package mutating func shorten() {
         for path in [\Self.reads, \.writes, \.errors, \.evictions, \.processor] {
             self[keyPath: path] = self[keyPath: path].shortened
         }
@@ -229,14 +237,15 @@ extension Double {
     }
 }
 
-/// The last hour, a sample each ten seconds: the answer to `GET /v1/history`.
+/// The cluster's last hour with a sample each ten seconds, or a tenant's last day by minutes: the answer to `GET /v1/history`.
 package struct HistoryReport: Codable, Hashable, Sendable {
     package struct Sample: Codable, Hashable, Sendable {
         /// The end of the sample; a multiple of the interval.
         package var unixSeconds: UInt64
         package var rates: Rates
-        /// How many members were alive then, and how many reported this sample. Fewer report if one has since restarted
-        /// or does not respond. `rates` are then too low, and must not be shown as complete.
+        /// How many members were alive then, and how many reported this sample. Fewer report if one was restarting
+        /// or did not respond. `rates` are then too low, and must not be shown as complete. A tenant's sample has the sums
+        /// of both numbers over its ten-second intervals.
         package var members: Int
         package var told = 1
         /// Bytes of memory in use at the end of the sample.
@@ -262,6 +271,12 @@ package struct HistoryReport: Codable, Hashable, Sendable {
         self.samples = samples
     }
 
+    /// Takes the samples of `others` for which more members have reported.
+    package mutating func complete(from others: [HistoryReport]) {
+        let all = (samples + others.flatMap(\.samples)).map { ($0.unixSeconds, $0) }
+        samples = Dictionary(all) { $1.told > $0.told ? $1 : $0 }.values.sorted { $0.unixSeconds < $1.unixSeconds }
+    }
+
     /// Adds up the histories of several nodes.
     package init(node: String, sum parts: [HistoryReport]) {
         self.node = node
@@ -285,6 +300,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
         /// How old those are; nil where it is not silent, or has never answered.
         package var ageMilliseconds: UInt64?
         package var uptimeSeconds: UInt64?
+        /// Its own clients, and those of the gateways that follow it.
         package var connections: UInt64?
         package var rates: Rates?
 
@@ -294,7 +310,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
             silent = statistics == nil || ageMilliseconds != nil
             self.ageMilliseconds = ageMilliseconds
             uptimeSeconds = statistics?.$uptimeSeconds
-            connections = statistics?.$connections
+            connections = statistics?.$connections.map { $0 &+ (statistics?.gateways?.connections ?? 0) }
             rates = statistics?.rates
         }
     }

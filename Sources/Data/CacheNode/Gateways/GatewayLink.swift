@@ -28,6 +28,7 @@ package struct GatewayLink: Sendable {
     private var skippedBytes = 0
     /// A gateway sends its next report only after the response to the previous one.
     private var report: GatewayReport?
+    private var news: [GatewayNews] = []
 
     package init(number: UInt32, _ hello: Hello, access: GatewayAccess, itemBytesMax: Int) {
         self.number = number
@@ -49,6 +50,12 @@ package struct GatewayLink: Sendable {
 
     /// The report that `receive` has found, once.
     package mutating func takeReport() -> GatewayReport? { report.take() }
+
+    /// The news that `receive` has found, once.
+    package mutating func takeNews() -> [GatewayNews] { news.isEmpty ? [] : exchange(&news, with: []) }
+
+    /// Whether the gateway's key has that tenant; 0 stands for the items without one.
+    package func allows(tenant: UInt32) -> Bool { access.tenants?.contains(tenant) ?? true }
 
     /// How many more bytes of responses a link may get. A gateway that does not read is not read from.
     ///
@@ -84,6 +91,7 @@ package struct GatewayLink: Sendable {
             let kind = Frame.Kind(rawValue: rest[Frame.headerBytes - 1])
             guard let kind,
                 kind == .request || kind == .topologyRequest || kind == .leaseRequest || kind == .grantRequest
+                    || (kind == .gatewayNews && caller.worker == Self.topologyWorker)
             else { throw MalformedBytes() }
             let frameBytes = 4 + Int(UInt32(littleEndian: rest.loadUnaligned(as: UInt32.self)))
             if frameBytes > frameBytesMax {
@@ -102,6 +110,8 @@ package struct GatewayLink: Sendable {
             consumed += count
             if kind == .request {
                 try plane.receive(request: body, on: self, &turn)
+            } else if kind == .gatewayNews {
+                news.append(try GatewayNews(body))
             } else if kind != .topologyRequest {
                 try plane.receive(kind, body, on: self, &turn)
             } else {

@@ -15,9 +15,19 @@ package struct LatencyHistogram: BitwiseCopyable, Sendable {
     package init() {}
 
     package mutating func record(nanoseconds: UInt64, times: UInt64 = 1) {
+        record(nanoseconds: nanoseconds, in: Self.bucket(of: nanoseconds), times: times)
+    }
+
+    @inline(__always)
+    static func bucket(of nanoseconds: UInt64) -> Int {
         var place = 0
-        while place < Self.inlineBounds.count, nanoseconds > Self.inlineBounds[place] &* 1000 { place &+= 1 }
-        counts[place] &+= times
+        while place < inlineBounds.count, nanoseconds > inlineBounds[place] &* 1000 { place &+= 1 }
+        return place
+    }
+
+    @inline(__always)
+    mutating func record(nanoseconds: UInt64, in bucket: Int, times: UInt64) {
+        counts[bucket] &+= times
         self.nanoseconds &+= nanoseconds &* times
     }
 
@@ -27,7 +37,7 @@ package struct LatencyHistogram: BitwiseCopyable, Sendable {
     }
 
     /// - Parameter counts: one for each bucket.
-    mutating func add(counts: [UInt64], nanoseconds: UInt64) {
+    package mutating func add(counts: [UInt64], nanoseconds: UInt64) {
         for place in self.counts.indices { self.counts[place] &+= counts[place] }
         self.nanoseconds &+= nanoseconds
     }
@@ -85,8 +95,14 @@ package struct Latencies: Sendable {
     }
 
     /// Records the latency of a request that was read in an earlier iteration.
-    mutating func record(_ kind: Kind, nanoseconds: UInt64) {
-        histograms[kind.rawValue].record(nanoseconds: nanoseconds)
+    mutating func record(
+        _ kind: Kind,
+        nanoseconds: UInt64,
+        also account: UnsafeMutablePointer<ClientAccounts.Counters>? = nil
+    ) {
+        let bucket = LatencyHistogram.bucket(of: nanoseconds)
+        histograms[kind.rawValue].record(nanoseconds: nanoseconds, in: bucket, times: 1)
+        account?.pointee.latency.record(nanoseconds: nanoseconds, in: bucket, times: 1)
     }
 
     /// Records the iteration's duration for the requests that `take` has counted.

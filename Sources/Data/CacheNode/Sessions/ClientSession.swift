@@ -14,7 +14,7 @@ package final class ClientSession {
         var memory = ClientBudget.Account()
         var abandonment = AbandonmentWatch.Record()
         /// Where its requests are counted; nil: among those of clients without a tenant.
-        var account: UnsafeMutablePointer<CommandCounters>?
+        var account: UnsafeMutablePointer<ClientAccounts.Counters>?
         /// Until when the output is corked to wait for later replies; nil if it is not corked.
         fileprivate var corkedUntil: Instant?
         var waitsForRequest = false
@@ -53,6 +53,10 @@ package final class ClientSession {
     package var token: Int
     /// The connection's number in `stats conns` and in the lines of `watch`.
     package var descriptor: Int32 = 0
+    /// The client's IP address; nil for a Unix socket.
+    var peer: IPAddress?
+    /// Owns the memory of `Storage.account`.
+    var account: ClientAccounts.Account?
 
     package convenience init(token: Int, itemBytesMax: Int) {
         self.init(token: token, state: SessionState(itemBytesMax: itemBytesMax))

@@ -1,3 +1,4 @@
+import Accounts
 import CacheStore
 import ClusterCore
 import MemcacheProtocol
@@ -28,6 +29,8 @@ struct Responder: ~Copyable, RouterDelegate {
         let session: ClientSession
         let place: UInt64?
         let format: ReplyFormat
+        /// What the event will say; nil for the admin port, which records its flushes itself.
+        let note: ClientFlush?
     }
 
     /// Who waits for a flush.
@@ -36,10 +39,11 @@ struct Responder: ~Copyable, RouterDelegate {
         case administrator((PrefixFlushResult) -> Void)
     }
 
-    /// The part of a key listing that a session waits for.
-    struct OwedListingPart {
-        let session: ClientSession
-        let place: UInt64
+    /// Who waits for a part of a key listing.
+    enum ListingRequester {
+        case client(ClientSession, place: UInt64)
+        /// Gets nil if the part is missing.
+        case administrator((KeyPage?) -> Void)
     }
 
     /// Values of at least this size are sent directly from the store. Smaller ones are copied and sent in batches.
@@ -78,12 +82,16 @@ struct Responder: ~Copyable, RouterDelegate {
     private func counts(
         in storage: UnsafeMutablePointer<ClientSession.Storage>
     ) -> UnsafeMutablePointer<CommandCounters> {
-        storage.pointee.account ?? metrics.counts
+        storage.pointee.account.map(ClientAccounts.commands) ?? metrics.counts
     }
 
-    /// Has a session's requests counted for the tenant that it has now.
+    /// Has a session's requests counted for the tenant and the address that it has now.
     mutating func assignAccount(to session: ClientSession) {
-        session.storage.pointee.account = metrics.account(of: session.tenant)
+        if session.isGone { return }
+        session.account?.connections -= 1
+        session.account = metrics.accounts.account(tenant: session.tenant, address: session.peer)
+        session.account?.connections += 1
+        session.storage.pointee.account = session.account?.counters
     }
 
     // MARK: - Requests that end at once
@@ -188,9 +196,14 @@ struct Responder: ~Copyable, RouterDelegate {
         if refills.isOn { refills.noteResult(reply.head, of: entry, storage) }
         counts(in: storage).pointee.count(reply, format)
         if recorder.isOn { record(reply, entry, of: caller) }
-        if reply.isFailure { metrics.latencies.pointee.countError(format.command.isRead ? .localRead : .localWrite) }
+        if reply.isFailure { countError(format.command.isRead ? .localRead : .localWrite, storage) }
         guard format.isPlaced else { return }
         storage.pointee.replies.write { format.write(key, reply, timedOut: false, to: &$0) }
+    }
+
+    private func countError(_ kind: Latencies.Kind, _ storage: UnsafeMutablePointer<ClientSession.Storage>) {
+        metrics.latencies.pointee.countError(kind)
+        storage.pointee.account?.pointee.failures &+= 1
     }
 
     @inline(never)
@@ -211,6 +224,7 @@ struct Responder: ~Copyable, RouterDelegate {
     func suspend(_ entry: Submitted, of caller: Caller, isForwarded: Bool) -> Suspension<OwedReply> {
         let storage = caller._withUnsafeGuaranteedRef { $0.storage }
         metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead, isLater: true)
+        storage.pointee.account?.pointee.answered &-= 1
         let format = entry.pointee.details.format
         let place = storage.pointee.reserve(for: format)
         if entry.pointee.frame.cacheAside == .mayWait { refills.noteSuspended(at: place, storage) }
@@ -359,8 +373,9 @@ struct Responder: ~Copyable, RouterDelegate {
     ) {
         let isHere = if case .executing = request.pointee.state { true } else { false }
         let kind = Latencies.Kind.of(isRead: request.pointee.isRead, isForwarded: !isHere)
-        metrics.latencies.pointee.record(kind, nanoseconds: now.nanoseconds(since: request.pointee.measuredSince))
-        if reply.isFailure { metrics.latencies.pointee.countError(kind) }
+        let nanoseconds = now.nanoseconds(since: request.pointee.measuredSince)
+        metrics.latencies.pointee.record(kind, nanoseconds: nanoseconds, also: session.storage.pointee.account)
+        if reply.isFailure { countError(kind, session.storage) }
         if isHere { return }
         let isHit = reply.status == .hit
         let command = request.pointee.tag.format.command
@@ -371,10 +386,24 @@ struct Responder: ~Copyable, RouterDelegate {
     }
 
     /// Counts a flush that begins, and keeps a place for its reply.
-    func suspendFlush(_ format: ReplyFormat, of session: ClientSession) -> OwedFlushReply {
+    ///
+    /// - Parameter exptime: as the router gets it.
+    func suspendFlush(_ format: ReplyFormat, exptime: Int64, of session: ClientSession, _ now: Now) -> OwedFlushReply {
         counts(of: session).pointee.flushes += 1
         session.storage.pointee.order.beganFlush()
-        return OwedFlushReply(session: session, place: session.reserve(for: format), format: format)
+        var note = ClientFlush(
+            tenant: session.tenant,
+            user: session.storage.pointee.state.credential?.user.name ?? "",
+            address: session.peer?.description ?? "",
+            began: now.unixMilliseconds
+        )
+        if exptime > Int64(now.unixSeconds) { note.dueUnixSeconds = UInt32(clamping: exptime) }
+        return OwedFlushReply(
+            session: session,
+            place: session.reserve(for: format),
+            format: format,
+            note: session.storage.pointee.state.isAdministrator ? nil : note
+        )
     }
 
     mutating func finishFlush(_ requester: FlushRequester, _ failure: SweepFailure?) {
@@ -388,6 +417,10 @@ struct Responder: ~Copyable, RouterDelegate {
 
     private mutating func reply(_ owed: OwedFlushReply, _ failure: SweepFailure?) {
         owed.session.storage.pointee.order.endedFlush()
+        if var note = owed.note, failure == nil || failure == .timedOut || failure == .awaitsSweep {
+            note.isComplete = failure == nil
+            metrics.note(note)
+        }
         if owed.place != nil, !owed.session.isGone { scheduler.equip(owed.session) }
         owed.session.fill(owed.place) { buffer in
             switch failure {
@@ -401,15 +434,22 @@ struct Responder: ~Copyable, RouterDelegate {
         scheduler.resume(owed.session)
     }
 
-    mutating func finishListing(_ owed: OwedListingPart, _ part: Result<ListingPart, SweepFailure>) {
-        let session = owed.session
+    mutating func finishListing(_ requester: ListingRequester, _ part: Result<ListingPart, SweepFailure>) {
+        switch requester {
+        case .client(let session, let place): write(part, at: place, of: session)
+        case .administrator(let finish): finish(try? KeyPage(part.get()))
+        }
+        scheduler.resumeStarved()
+    }
+
+    private mutating func write(_ part: Result<ListingPart, SweepFailure>, at place: UInt64, of session: ClientSession)
+    {
         if !session.isGone { scheduler.equip(session) }
         var listing = session.storage.pointee.state.listing.take()
-        session.fill(owed.place) { if listing?.write(part, to: &$0) == true { listing = nil } }
+        session.fill(place) { if listing?.write(part, to: &$0) == true { listing = nil } }
         session.storage.pointee.state.listing = listing
         budget.updateCharge(session)
         scheduler.resume(session)
-        scheduler.resumeStarved()
     }
 
     @inline(__always)

@@ -262,6 +262,7 @@ struct SessionDispatcher: ~Copyable {
             }
         }
         responder.metrics.latencies.pointee.take(isRead: entry.pointee.isPlainRead)
+        if let account = storage.pointee.account { responder.metrics.accounts.take(in: account) }
         if responder.metrics.sampler.pointee.isDue() { sample(entry, router, turn.now) }
         let isAbandoned =
             !entry.pointee.isPlainRead
@@ -556,7 +557,7 @@ struct SessionDispatcher: ~Copyable {
         if case .at(let seconds) = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds) {
             exptime = Int64(seconds)
         }
-        let owed = responder.suspendFlush(format, of: session)
+        let owed = responder.suspendFlush(format, exptime: exptime, of: session, turn.now)
         router.flush(.client(owed), scope: scope, exptime: exptime, &responder, &turn)
     }
 
@@ -582,8 +583,8 @@ struct SessionDispatcher: ~Copyable {
             }
             guard router.hasRoomForListing else { return responder.scheduler.starve(session) }
             let query = listing.nextQuery(of: session)
-            let owed = Responder.OwedListingPart(session: session, place: session.storage.pointee.replies.reserve())
-            router.list(owed, query, &responder, &turn)
+            let place = session.storage.pointee.replies.reserve()
+            router.list(.client(session, place: place), query, &responder, &turn)
         }
         guard session.isListing else { return }
         if session.hasPlaces { session.waitsForRequest = true } else { session.wantsResume = true }

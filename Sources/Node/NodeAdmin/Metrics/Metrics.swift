@@ -126,7 +126,6 @@ enum Metrics {
             facts.store.reclaimed
         )
         traffic(facts, &page)
-        tenantItems(facts, &page)
         evictions(facts.store, &page)
         page.counter(
             "henge_served_requests_total",
@@ -184,26 +183,6 @@ enum Metrics {
             UInt64(facts.store.smallPoolBytes)
         )
         page.add(facts.store.compression)
-    }
-
-    private static func tenantItems(_ facts: NodeStatistics, _ page: inout Page) {
-        guard !facts.tenants.isEmpty else { return }
-        page.family(
-            "henge_tenant_items",
-            "gauge",
-            "Items stored on this node, including replicas, by tenant. Present only with tenants."
-        )
-        for tenant in facts.tenants {
-            page.sample("henge_tenant_items", [("tenant", tenant.name)], UInt64(max(0, tenant.share.items)))
-        }
-        page.family(
-            "henge_tenant_bytes",
-            "gauge",
-            "Bytes of items in memory and on disk, including replicas, by tenant. Present only with tenants."
-        )
-        for tenant in facts.tenants {
-            page.sample("henge_tenant_bytes", [("tenant", tenant.name)], UInt64(max(0, tenant.share.bytes)))
-        }
     }
 
     private static func evictions(_ store: StoreStatistics, _ page: inout Page) {

@@ -138,6 +138,9 @@ final class GatewayConnections {
         if let registration = connection.registration.take() { worker.loop.remove(registration) }
         Socket.close(connection.descriptor)
         feed.end(connection.link.number)
+        if connection.link.caller.worker == GatewayLink.topologyWorker {
+            worker.shared.tenantRegister.noteClose(of: connection.link)
+        }
         worker.close(connection.link)
         noteBacklog(0, of: connection)
         worker.shared.gateways.linkCount.subtract(1, ordering: .relaxed)
@@ -168,6 +171,7 @@ final class GatewayConnections {
             return close(connection)
         }
         if let report = connection.link.takeReport() { note(report, of: connection) }
+        for news in connection.link.takeNews() { note(news, of: connection) }
         if consumed == bytes.count {
             connection.input.removeAll(shrinkingTo: 2 * GatewayConnection.readBytesMax)
         } else {
@@ -188,6 +192,25 @@ final class GatewayConnections {
         guard timeoutLogAt <= now, let endpoint = try? Socket.peerEndpoint(of: connection.descriptor) else { return }
         timeoutLogAt = now.advanced(byMilliseconds: Self.timeoutLogMilliseconds)
         shared.control.post(.log(.gatewayTimeouts(address: "\(endpoint.address)")))
+    }
+
+    private func note(_ news: GatewayNews, of connection: GatewayConnection) {
+        let (shared, link, register) = (worker.shared, connection.link, worker.shared.tenantRegister)
+        switch news {
+        case .summary(let summary):
+            let peer = link.isRelayed ? nil : try? Socket.peerEndpoint(of: connection.descriptor)
+            register.note(summary, from: link, address: peer?.address.description ?? "", now: worker.loop.now.instant)
+            let watched = shared.withWatchQueues { $0.subscribedTenants }.filter(link.allows)
+            guard !watched.isEmpty else { return }
+            connection.output.append { GatewayNews.watched(watched).append(to: &$0) }
+            touch(connection)
+        case .flush(let flush):
+            if link.allows(tenant: flush.tenant), let name = register.name(of: link) { register.note(flush, via: name) }
+        case .requests(let tenant, let lines):
+            guard link.allows(tenant: tenant), let name = register.name(of: link) else { return }
+            shared.withWatchQueues { $0.forward(lines, tenant: tenant, host: name) }
+        case .watched: break
+        }
     }
 
     private func noteBacklog(_ bytes: Int, of connection: GatewayConnection) {

@@ -19,6 +19,7 @@ final class GatewayLoop {
     private var follower: TopologyFollower
     private var effects: [TopologyFollower.Effect] = []
     private var call: TopologyCall?
+    private lazy var reporter = GatewayReporter(shared: shared)
     private var lastFailure = ""
     private var stopDelayMilliseconds: UInt64
     private var lifecycle: GatewayLifecycle
@@ -65,6 +66,7 @@ final class GatewayLoop {
         for worker in shared.workers {
             follower.noteResponse(at: min(now, Instant(nanoseconds: worker.respondedAt.load(ordering: .relaxed))))
         }
+        reporter.advance(to: now, on: call)
         follower.advance(to: now, effects: &effects)
         while !effects.isEmpty { carryOut(effects.removeFirst(), now) }
         paths.advance(to: now)
@@ -150,6 +152,7 @@ final class GatewayLoop {
         case .update(let update):
             lastFailure = ""
             follower.receive(update, now: now, effects: &effects)
+        case .watched(let tenants): reporter.watch(tenants, now: now)
         case .failed(let cause):
             lastFailure = cause
             follower.disconnected(now: now, effects: &effects)
@@ -171,12 +174,14 @@ final class GatewayLoop {
             switch action {
             case .reportStopping: observer.stopping()
             case .closeClients:
+                reporter.announce(.stopping, now: now, on: call)
                 clients.close()
                 for worker in shared.workers { worker.post(.drainClients) }
             case .pauseClients(let closesStuck): pause.begin(closesStuck: closesStuck)
             case .resumeClients: pause.end()
             case .finish: finish(.stop)
             case .restart:
+                reporter.announce(.restarting, now: now, on: call)
                 end = .restarting(follower.knownNodes)
                 clients.endForRestart()
                 finish(.restart)

@@ -10,6 +10,8 @@ final class TopologyCall: EventHandler {
     enum Event {
         case connected(NodeID)
         case update(TopologyUpdate)
+        /// See `GatewayNews.watched`.
+        case watched([UInt32])
         /// With the cause, for the log.
         case failed(String)
     }
@@ -25,6 +27,9 @@ final class TopologyCall: EventHandler {
     private var registration: Registration?
     private var isConnecting = true
     private var isGreeted = false
+    private var readsNews = false
+    /// Whether the node is known to belong to the gateway's cluster, and can read `GatewayNews`.
+    private(set) var takesNews = false
     private var input = ByteBuffer()
     private var output = TransmitBuffer()
 
@@ -59,11 +64,19 @@ final class TopologyCall: EventHandler {
         var request = request
         // The first request may go to a node of another cluster.
         if request.knownVersion != 0 { request.report = shared.takeGatewayReport() }
+        takesNews = readsNews && request.knownVersion != 0
         request.append(to: &output.buffer)
         flush()
     }
 
+    func send(_ news: [GatewayNews]) {
+        if news.isEmpty { return }
+        for one in news { one.append(to: &output.buffer) }
+        flush()
+    }
+
     func close() {
+        takesNews = false
         guard let registration = registration.take() else { return }
         loop.remove(registration)
         Socket.close(descriptor)
@@ -95,8 +108,14 @@ final class TopologyCall: EventHandler {
             return fail("\(endpoint) closed the connection" + (isGreeted ? "" : ": \(advice)"))
         }
         while registration != nil, let (kind, body, count) = try Frame.next(in: input.bytes) {
+            if kind == .gatewayNews, readsNews, case .watched(let tenants) = try GatewayNews(body) {
+                input.removeFirst(count)
+                report(.watched(tenants))
+                continue
+            }
             guard kind == (isGreeted ? .topology : .hello) else { throw MalformedBytes() }
             let event: Event = isGreeted ? .update(try TopologyUpdate(body)) : .connected(try Hello(body).node)
+            if !isGreeted { readsNews = try Hello(body).supportedVersion >= .sixth }
             isGreeted = true
             input.removeFirst(count)
             report(event)

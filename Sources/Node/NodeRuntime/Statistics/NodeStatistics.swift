@@ -19,8 +19,8 @@ package struct NodeStatistics: Sendable {
     package var relays: RelayRegister.Statistics
     /// The budget of all workers for client connections.
     package var clientBufferBytesMax: Int
-    /// Each tenant's command counters and store usage, by name.
-    package var tenants: [(name: String, commands: CommandCounters, share: TenantShare)]
+    /// Each tenant's command counters, by name.
+    package var tenants: [(name: String, commands: CommandCounters)]
     /// Completed TLS handshakes of clients, and connections that closed during theirs.
     package var handshakes: UInt64
     package var handshakesFailed: UInt64
@@ -116,11 +116,11 @@ extension SharedState {
         configuration.dataPlane.listenerTenants.merging(users?.tenants ?? [:]) { own, _ in own }
     }
 
-    private func tenants() -> [(name: String, commands: CommandCounters, share: TenantShare)] {
+    private func tenants() -> [(name: String, commands: CommandCounters)] {
         clientTenants.sorted { $0.value < $1.value }.map { number, name in
             var commands = CommandCounters()
             for worker in workers { commands.add(worker.counters.load(tenant: number)) }
-            return (name, commands, shards?.share(of: number) ?? TenantShare())
+            return (name, commands)
         }
     }
 

@@ -15,6 +15,7 @@ struct WatchEvent {
     private let valueBytes: Int
     private let descriptor: Int32
     let tenant: UInt32
+    let address: IPAddress?
 
     /// Nil for a request that has no line.
     init?(_ reply: ReplyView, _ format: ReplyFormat, exptime: Int64, of session: ClientSession) {
@@ -37,7 +38,7 @@ struct WatchEvent {
             kind = .get(isFound: status == .hit || status == .touched || status == .nonNumeric)
             valueBytes = reply.head.facts.map { Int($0.valueBytes) } ?? reply.value.count
         }
-        (descriptor, tenant) = (session.descriptor, session.tenant)
+        (descriptor, tenant, address) = (session.descriptor, session.tenant, session.peer)
     }
 
     var topic: WatchTopics {

@@ -1,4 +1,4 @@
-import ClusterCore
+package import ClusterCore
 package import MemcacheProtocol
 
 /// The watchers of a process, each with the lines that its worker has not taken yet. All workers share it.
@@ -8,6 +8,8 @@ package struct WatchQueues: ~Copyable {
     /// memcached's limits.
     package static let watchersMax = 20
     static let queueBytesMax = 256 * 1024
+    /// An operator's subscription ends unless it is renewed within this time.
+    static let subscriptionMilliseconds: UInt64 = 5000
 
     /// Counts since the start, as in memcached's `log_*` statistics.
     package struct Statistics: Hashable, Sendable {
@@ -23,9 +25,11 @@ package struct WatchQueues: ~Copyable {
 
     private struct Queue {
         let id: UInt64
-        let worker: UInt16
+        /// Nil for an operator's subscription, which is polled. Its lines begin with the client's host.
+        let worker: UInt16?
         let tenant: UInt32
         let topics: WatchTopics
+        var subscription: (id: UInt64, until: Instant)?
         var lines: [UInt8] = []
         var skippedCount: UInt64 = 0
         /// Each watcher has its own numbers, because common ones would show how busy other tenants are.
@@ -49,7 +53,7 @@ package struct WatchQueues: ~Copyable {
     package mutating func takeDueWorkers() -> [UInt16] { exchange(&dueWorkers, with: []) }
 
     /// Returns the id of a new watcher; nil if there are too many.
-    mutating func add(_ topics: WatchTopics, tenant: UInt32, worker: UInt16) -> UInt64? {
+    mutating func add(_ topics: WatchTopics, tenant: UInt32, worker: UInt16?) -> UInt64? {
         guard queues.count < Self.watchersMax else {
             statistics.refusedWatchers += 1
             return nil
@@ -74,6 +78,7 @@ package struct WatchQueues: ~Copyable {
             }
             advance(index, by: 1)
             line.removeAll()
+            if queues[index].worker == nil, let address = event.address { line.append("host=\(address) ") }
             line.append("ts=")
             line.appendDecimal(now.unixMilliseconds / 1000)
             line.append(UInt8(ascii: "."))
@@ -101,7 +106,9 @@ package struct WatchQueues: ~Copyable {
     }
 
     private mutating func advance(_ index: Int, by count: UInt64) {
-        if queues[index].lines.isEmpty, queues[index].skippedCount == 0 { dueWorkers.append(queues[index].worker) }
+        if queues[index].lines.isEmpty, queues[index].skippedCount == 0, let worker = queues[index].worker {
+            dueWorkers.append(worker)
+        }
         queues[index].lastNumber += count
     }
 
@@ -112,6 +119,46 @@ package struct WatchQueues: ~Copyable {
         let skippedCount = exchange(&queues[index].skippedCount, with: 0)
         if skippedCount > 0 { lines += "skipped=\(skippedCount)\n".utf8 }
         return lines
+    }
+
+    // MARK: - Operators' subscriptions
+
+    /// The tenants that have one.
+    package var subscribedTenants: [UInt32] { Set(queues.filter { $0.worker == nil }.map(\.tenant)).sorted() }
+
+    /// Begins or renews a subscription to all requests of a tenant; false if there are too many watchers.
+    @discardableResult
+    package mutating func subscribe(_ id: UInt64, to tenant: UInt32, now: Instant) -> Bool {
+        var index = queues.firstIndex { $0.subscription?.id == id && $0.tenant == tenant }
+        if index == nil, add([.fetchers, .mutations, .deletions], tenant: tenant, worker: nil) != nil {
+            index = queues.count - 1
+        }
+        guard let index else { return false }
+        queues[index].subscription = (id, now.advanced(byMilliseconds: Self.subscriptionMilliseconds))
+        return true
+    }
+
+    /// Empties a subscription's queue, as `take` does.
+    package mutating func take(subscription id: UInt64, to tenant: UInt32) -> [UInt8] {
+        queues.first { $0.subscription?.id == id && $0.tenant == tenant }.map { take($0.id) } ?? []
+    }
+
+    package mutating func expireSubscriptions(now: Instant) {
+        for queue in queues where queue.subscription.map({ $0.until <= now }) == true { remove(queue.id) }
+    }
+
+    /// Passes a gateway's lines on to the tenant's subscriptions.
+    package mutating func forward(_ lines: [UInt8], tenant: UInt32, host: String) {
+        let (lines, start) = (lines.split(separator: UInt8(ascii: "\n")), Array("host=\(host) ".utf8))
+        for index in queues.indices where queues[index].worker == nil && queues[index].tenant == tenant {
+            for line in lines {
+                guard queues[index].lines.count < Self.queueBytesMax else {
+                    skip(1, at: index)
+                    continue
+                }
+                queues[index].lines += start + line + [UInt8(ascii: "\n")]
+            }
+        }
     }
 }
 

@@ -1,0 +1,59 @@
+private import FoundationEssentials
+
+/// What the admin port asks of a node about tenants, which users know as applications.
+package protocol TenantAdministration: Sendable {
+    /// The current statistics of all tenants, or of one with its hosts.
+    func tenants(_ reach: Reach, named name: String?) async throws(AdministrationError) -> TenantList
+
+    /// The samples of a tenant's last day that ended after `since`, in seconds since 1970.
+    func history(of tenant: String, since: UInt64) async throws(AdministrationError) -> HistoryReport
+
+    func keys(_ request: TenantKeys.Request) async throws(AdministrationError) -> TenantKeys
+
+    /// Begins or renews a subscription at all members and gateways, and returns what it has collected.
+    func watch(_ request: TenantRequests.Subscription) async throws(AdministrationError) -> TenantRequests
+
+    func answer(_ question: MemberQuestion) async -> any Encodable & Sendable
+}
+
+/// What only another member may ask. No route has its path, so a reader cannot have it forwarded.
+package enum MemberQuestion: Codable, Sendable {
+    /// Stores the sender's new events and changes. The answer is `true`.
+    case keepEvents(EventList)
+    /// An `EventList` of all that the members share.
+    case sharedEvents
+    /// Which gateways and tenants the member has heard of.
+    case gateways
+    /// The member's part of the history's interval that ends then.
+    case historyPart(unixSeconds: UInt64)
+    /// A `HistoryReport` of the sums that the member keeps, for a tenant or the cluster.
+    case historySums(tenant: String?, since: UInt64)
+    /// The member's `TenantRequests`.
+    case watch(TenantRequests.Subscription)
+
+    private static let prefix = "question "
+
+    init?(target: String) {
+        guard target.hasPrefix(Self.prefix),
+            let question = try? JSONDecoder().decode(Self.self, from: Data(target.utf8.dropFirst(Self.prefix.count)))
+        else { return nil }
+        self = question
+    }
+
+    package var target: String { Self.prefix + String(decoding: AdminRouter.json(self).body, as: UTF8.self) }
+}
+
+/// Who has sent the request that the current task handles.
+package struct AdminCaller: Sendable {
+    package static let current = TaskLocal<AdminCaller?>(wrappedValue: nil)
+
+    /// As in `ChangeReport`.
+    package let who: String
+    /// Nil for the admin socket.
+    package let address: String?
+
+    init(who: String, origin: AdminOrigin) {
+        self.who = who
+        address = if case .socket = origin { nil } else { origin.description }
+    }
+}

@@ -1,0 +1,128 @@
+import AdminServer
+import CacheNode
+import ClusterCore
+import NodeRuntime
+import PeerProtocol
+import Reactor
+import Synchronization
+
+/// The answer to `MemberQuestion.gateways`.
+struct HeardGateways: Codable, Sendable {
+    /// The time since each gateway's last summary, by its id.
+    var ageMilliseconds: [String: UInt64]
+    /// The tenants of those gateways.
+    var tenants: [String]
+
+    init(_ roster: GatewayRoster, now: Instant) {
+        let ages = roster.gateways.map { ($0.key.gateway.description, now.milliseconds(since: $0.value.heardAt)) }
+        let names = roster.names
+        ageMilliseconds = Dictionary(ages, uniquingKeysWith: min)
+        tenants = Set(roster.gateways.values.flatMap(\.tenants.keys)).compactMap { names[$0] }
+    }
+}
+
+extension SharedState {
+    /// `tenantNames`, and the tenants that only gateways' own settings name.
+    var knownTenants: [UInt32: String] {
+        tenantNames.merging(tenantRegister.withState { $0.roster.names }) { own, _ in own }
+    }
+}
+
+/// This node's part of the tenants' statistics.
+final class TenantReporter: Sendable {
+    /// How often a node with items of tenants that it has no name for asks the other members.
+    private static let namingMilliseconds: UInt64 = 10_000
+
+    let shared: SharedState
+    private let node: Node
+    private let others: MemberReports
+    private let namingAt = Mutex(Instant(nanoseconds: 0))
+
+    init(node: Node, others: MemberReports) { (self.node, self.others, shared) = (node, others, node.shared) }
+
+    /// Call it each second.
+    func advance() async {
+        let now = SystemClock.monotonic()
+        shared.withWatchQueues { $0.expireSubscriptions(now: now) }
+        let (stored, named) = (shared.collectTenantShares().keys, shared.tenantNames)
+        // A learned name expires, so it is asked for again.
+        if stored.contains(where: { named[$0] == nil }), namingAt.withLock({ $0 <= now }) {
+            namingAt.withLock { $0 = now.advanced(byMilliseconds: Self.namingMilliseconds) }
+            await learnNames()
+        }
+        let names = shared.knownTenants
+        shared.tenantRegister.withState { $0.ledger.keep(names) }
+    }
+
+    /// Asks the other members for the tenants of their gateways.
+    func learnNames() async {
+        let members = await node.otherLivingMembers()
+        let heard: [String: HeardGateways] = await others.ask(MemberQuestion.gateways.target, of: members)
+        shared.tenantRegister.withState { state in
+            for name in heard.values.flatMap(\.tenants) { state.roster.learn(name, now: SystemClock.monotonic()) }
+        }
+    }
+
+    /// A row for each tenant, or for one with its hosts.
+    func rows(named wanted: String?) -> [TenantList.Tenant] {
+        let (shares, reservations) = (shared.collectTenantShares(), shared.reservationReports)
+        let (sources, seconds) = hosts()
+        return shared.knownTenants.filter { wanted ?? $0.value == $0.value }.map { number, name in
+            var (row, sum) = (TenantList.Tenant(name: name), TenantCounts())
+            var hosts: [TenantList.Host] = []
+            for (host, counts) in sources[number] ?? [] {
+                sum.add(counts)
+                guard var host else { continue }
+                if wanted != nil { host.rates = TenantRow(tenant: number, counts).rates(seconds: seconds) }
+                hosts.append(host)
+            }
+            row.rates = TenantRow(tenant: number, sum).rates(seconds: seconds)
+            (row.connections, row.hostNames) = (hosts.map(\.connections).reduce(0, +), hosts.map(\.name))
+            (row.items, row.bytes) = shares[number] ?? (0, 0)
+            let reserved = reservations.filter { ["tenant:\(name)", "sessions:\(name)"].contains($0.name) }
+            if !reserved.isEmpty { row.reservedBytes = Int(reserved.map(\.reservedBytes).reduce(0, +)) }
+            if wanted != nil { row.hosts = hosts }
+            return row
+        }
+    }
+
+    /// By tenant, the recent counts of each host that has some or is connected. Evictions have no host.
+    private func hosts() -> (sources: [UInt32: [(host: TenantList.Host?, counts: TenantCounts)]], seconds: Double) {
+        let register = shared.tenantRegister
+        let recent = register.withState { $0.ledger.recent(now: SystemClock.monotonic()) }
+        let (counts, gateways) = (recent.counts, register.withState { $0.roster.gateways })
+        var connections = register.withState { $0.ledger.connections }
+        for (caller, gateway) in gateways where gateway.isFollowing {
+            for (tenant, count) in gateway.tenants {
+                connections[.init(tenant: tenant, source: .gateway(caller))] = count
+            }
+        }
+        var sources: [UInt32: [(host: TenantList.Host?, counts: TenantCounts)]] = [:]
+        for key in Set(counts.keys).union(connections.keys) {
+            var host: TenantList.Host?
+            switch key.source {
+            case .node: break
+            case .clients(TenantLedger.otherAddresses): host = TenantList.Host(name: "others")
+            case .clients(let address): host = TenantList.Host(name: address?.description ?? shared.configuration.name)
+            case .gateway(let caller):
+                guard let gateway = gateways[caller] else { break }
+                host = TenantList.Host(name: gateway.name)
+                host?.address = gateway.address
+                host?.version = gateway.version
+            }
+            host?.connections = connections[key] ?? 0
+            sources[key.tenant, default: []].append((host, counts[key] ?? TenantCounts()))
+        }
+        return (sources, recent.seconds)
+    }
+
+    /// Renews the subscription, and takes its requests; nil if there are too many watchers.
+    func requests(_ subscription: TenantRequests.Subscription) -> TenantRequests? {
+        let (id, tenant) = (UInt64(subscription.id), StoredKey.number(ofTenant: subscription.tenant))
+        let lines = shared.withWatchQueues { queues in
+            queues.subscribe(id, to: tenant, now: SystemClock.monotonic())
+                ? queues.take(subscription: id, to: tenant) : nil
+        }
+        return lines.map { TenantRequests(lines: $0, node: shared.configuration.name) }
+    }
+}

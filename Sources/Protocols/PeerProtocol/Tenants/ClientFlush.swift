@@ -1,0 +1,47 @@
+import ClusterCore
+
+/// A client's `flush_all` that has ended, and its repeats.
+package struct ClientFlush: Hashable, Sendable {
+    /// 0 if the client has no tenant.
+    package var tenant: UInt32
+    /// Empty without a login.
+    package var user: String
+    /// The client's IP address; empty for a Unix socket.
+    package var address: String
+    /// False if some slices did not confirm it.
+    package var isComplete = true
+    /// When a delayed flush takes effect, in seconds since 1970; 0 for one without a delay.
+    package var dueUnixSeconds: UInt32 = 0
+    /// The start of the first flush and the end of the last, in milliseconds of cluster time.
+    package var began: UInt64
+    package var ended: UInt64
+    package var count: UInt32 = 1
+
+    package init(tenant: UInt32, user: String, address: String, began: UInt64) {
+        (self.tenant, self.user, self.address, self.began, ended) = (tenant, user, address, began, began)
+    }
+
+    /// Counts `other` as a repeat, if it is one.
+    package mutating func absorb(_ other: ClientFlush) -> Bool {
+        guard (tenant, user, address, isComplete) == (other.tenant, other.user, other.address, other.isComplete),
+            (dueUnixSeconds == 0) == (other.dueUnixSeconds == 0)
+        else { return false }
+        (began, ended, dueUnixSeconds) = (min(began, other.began), max(ended, other.ended), other.dueUnixSeconds)
+        count = UInt32(clamping: UInt64(count) + UInt64(other.count))
+        return true
+    }
+
+    func append(to buffer: inout ByteBuffer) {
+        for number in [tenant, dueUnixSeconds, count] { buffer.appendInteger(number) }
+        for time in [began, ended] { buffer.appendInteger(time) }
+        buffer.append(isComplete ? 1 : 0)
+        for text in [user, address] { buffer.appendShortText(text) }
+    }
+
+    init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        (tenant, dueUnixSeconds, count) = (try reader.integer(), try reader.integer(), try reader.integer())
+        (began, ended) = (try reader.version(), try reader.version())
+        isComplete = try reader.integer(UInt8.self) != 0
+        (user, address) = (try reader.shortText(), try reader.shortText())
+    }
+}

@@ -1,0 +1,96 @@
+package import ClusterCore
+
+/// What a gateway and the node that it follows exchange beside the topology. Release 0.6 cannot read it, so a gateway sends
+/// it only if the node's hello has cluster version 6, and a node only in reply.
+package enum GatewayNews: Hashable, Sendable {
+    /// Sent each second, and first on a connection.
+    case summary(Summary)
+    case flush(ClientFlush)
+    /// Lines of `watch` for an operator.
+    case requests(tenant: UInt32, lines: [UInt8])
+    /// The reply to a summary: the tenants that operators are watching.
+    case watched([UInt32])
+
+    package struct Summary: Hashable, Sendable {
+        package enum Phase: UInt8, Sendable {
+            case running
+            /// The process's first summary.
+            case started
+            /// The first summary after a silence for which a node reports a gateway as lost.
+            case returned
+            case stopping
+            case restarting
+        }
+
+        package struct Tenant: Hashable, Sendable {
+            package var name: String
+            package var connections: UInt32
+            /// Since the previous summary.
+            package var counts: TenantCounts
+
+            package init(name: String, connections: UInt32, counts: TenantCounts) {
+                (self.name, self.connections, self.counts) = (name, connections, counts)
+            }
+        }
+
+        package var name: String
+        package var version: String
+        package var phase: Phase
+        /// All client connections, with or without a tenant.
+        package var connections: UInt32 = 0
+        package var tenants: [Tenant] = []
+
+        package init(name: String, version: String, phase: Phase) {
+            (self.name, self.version, self.phase) = (name, version, phase)
+        }
+    }
+
+    package func append(to buffer: inout ByteBuffer) {
+        let start = Frame.begin(.gatewayNews, in: &buffer)
+        switch self {
+        case .summary(let summary):
+            buffer.append([1, summary.phase.rawValue])
+            for text in [summary.name, summary.version] { buffer.appendShortText(text) }
+            buffer.appendInteger(summary.connections)
+            for tenant in summary.tenants {
+                buffer.appendShortText(tenant.name)
+                buffer.appendInteger(tenant.connections)
+                tenant.counts.append(to: &buffer)
+            }
+        case .flush(let flush):
+            buffer.append(2)
+            flush.append(to: &buffer)
+        case .requests(let tenant, let lines):
+            buffer.append(3)
+            buffer.appendInteger(tenant)
+            buffer.append(lines)
+        case .watched(let tenants):
+            buffer.append(4)
+            for tenant in tenants { buffer.appendInteger(tenant) }
+        }
+        Frame.end(start, in: &buffer)
+    }
+
+    package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
+        var reader = try ByteReader(behindFieldsOf: body)
+        switch try reader.integer(UInt8.self) {
+        case 1:
+            guard let phase = Summary.Phase(rawValue: try reader.integer()) else { throw MalformedBytes() }
+            var summary = Summary(name: try reader.shortText(), version: try reader.shortText(), phase: phase)
+            summary.connections = try reader.integer()
+            while reader.remaining > 0 {
+                let (name, connections) = (try reader.shortText(), try reader.integer(UInt32.self))
+                summary.tenants.append(.init(name: name, connections: connections, counts: try TenantCounts(&reader)))
+            }
+            self = .summary(summary)
+        case 2: self = .flush(try ClientFlush(&reader))
+        case 3: self = .requests(tenant: try reader.integer(), lines: Array(try reader.rest()))
+        case 4:
+            var tenants: [UInt32] = []
+            while reader.remaining > 0 { tenants.append(try reader.integer()) }
+            self = .watched(tenants)
+        default: throw MalformedBytes()
+        }
+        guard reader.remaining == 0 else { throw MalformedBytes() }
+    }
+}
