@@ -14,15 +14,15 @@ import Testing
                 .init(name: "session:8f", reads: 2140, hits: 1070),
                 .init(name: "\u{1b}[2J" + String(repeating: "鍵", count: 80), writes: 5),
             ],
-            prefixes: (1...100).map { .init(name: "p\($0)", reads: 1) },
-            tenants: [.init(name: "shop", reads: 9)]
+            prefixes: (1...100).map { .init(name: "p\($0)", reads: 1) }
         )
         return TopReport(
             overview: overview,
             contacts: Contacts(status: overview.status, place: .socket(path: "/none")),
             events: .success(sampleEvents),
             traffic: .success(traffic),
-            history: .success(HistoryReport(node: "n1", samples: []))
+            history: .success(HistoryReport(node: "n1", samples: [])),
+            tenants: .success(TenantList(tenants: [.init(name: "shop")]))
         )
     }
 

@@ -120,7 +120,8 @@ class PrometheusTest(WatchedTest):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-key-")))
         key = nodes.generate_key(support.henge, directory / "key")
         # A node takes about 5 s to resync its slices, however much the rules are shortened.
-        arguments = ("--cluster-key-file", str(key), "--cache-aside", "page:")
+        (directory / "users").write_text("default shop read,write -\n")
+        arguments = ("--cluster-key-file", str(key), "--cache-aside", "page:", "--users-file", str(directory / "users"))
         cluster = self.watch(3, start=False, patience=2, memory="16M", arguments=arguments)
         for node in cluster.nodes:
             disk.add(node, "65M", *disk.PATIENT)

@@ -101,6 +101,7 @@ package struct Henge: ParsableCommand {
         Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, Tasks.self, RingView.self,
         KeyView.self, GetItem.self, SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self,
         Form.self, Brake.self, Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self,
+        AppCommand.self,
         UserCommand.self, TokenCommand.self, GatewayKeyCommand.self, BridgeCommand.self, Config.self, DebugBundle.self,
         ManualCommand.self, Completion.self, VersionView.self,
     ]

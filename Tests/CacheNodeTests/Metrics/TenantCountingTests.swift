@@ -71,7 +71,7 @@ import Testing
         let worker = TestWorker()
         let client = self.client(worker, shop, from: 0x0a00_0001)
         #expect(client.ask("flush_all 10\r\n") != "OK\r\n")
-        #expect(!worker.plane.hasEndedFlushes)
+        #expect(worker.plane.hasEndedFlushes == false)
         _ = client.ask("flush_all\r\n")
         while !worker.plane.hasEndedFlushes, worker.plane.nextDeadline <= worker.now.instant {
             worker.plane.advance(&worker.turn)

@@ -209,7 +209,7 @@ struct AdminClient: Sendable {
         var dryRun: Bool?
     }
 
-    private func ask<Answer: Decodable>(
+    func ask<Answer: Decodable>(
         _ method: String,
         _ path: String,
         _ body: (any Encodable & Sendable)? = nil,

@@ -16,12 +16,13 @@ enum EventText {
 
     /// Events and changes together, the newest last.
     static func entries(_ list: EventList) -> [Entry] {
-        let events = list.events.map {
-            Entry(
-                unixMilliseconds: $0.unixMilliseconds,
-                cells: [$0.type, $0.member ?? "-", $0.detail ?? ""],
-                report: $0
-            )
+        let events = list.events.map { event in
+            var detail = event.detail ?? ""
+            if let times = event.times, times > 1, let last = event.lastUnixMilliseconds {
+                detail += ", \(Readable.count(times)) times until \(CompactText.timestamp(last))"
+            }
+            let cells = [event.type, event.member ?? event.node ?? "-", detail]
+            return Entry(unixMilliseconds: event.unixMilliseconds, cells: cells, report: event)
         }
         let changes = list.changes.map { change in
             let times = change.times <= 1 ? "" : ", \(Readable.count(change.times)) times"
@@ -44,7 +45,7 @@ enum EventText {
     /// A part of a table whose later rows are not known yet.
     static func growingTable(_ entries: [Entry]) -> TextTable { table(entries, typeColumns: typeColumns) }
 
-    private static func table(_ entries: [Entry], typeColumns: Int) -> TextTable {
+    static func table(_ entries: [Entry], typeColumns: Int) -> TextTable {
         let time = PlainText.padded("TIME", to: CompactText.timestamp(0).count)
         var table = TextTable([time, PlainText.padded("TYPE", to: typeColumns), "MEMBER", "DETAIL"], fit: .sentences)
         for entry in entries { table.add([CompactText.timestamp(entry.unixMilliseconds)] + entry.cells) }

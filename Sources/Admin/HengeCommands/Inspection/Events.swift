@@ -5,10 +5,11 @@ import ArgumentParser
 struct Events: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
-        abstract: "Show membership events and the audit log of admin changes, newest last.",
+        abstract: "Show events of members and gateways, flushes, and admin changes, newest last.",
         discussion: """
-            Events are those observed by the contacted node. Admin changes include those made through any node, with \
-            the user and the source address. A node keeps the last 256 of each since it started. Times are UTC. With \
+            Membership events are those observed by the contacted node. Flushes, gateways' events and admin changes \
+            are those of the whole cluster, with the user and the host. A node keeps the last 256 of each kind and \
+            application, and 2,048 in all, also through restarts. Times are UTC. With \
             --follow, JSON output has one line per event (with a 'type' field) or change (with a 'what' field).
             """
     )

@@ -4,10 +4,10 @@ import ArgumentParser
 struct Top: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "top",
-        abstract: "Show a live view of nodes, tasks, events, hot keys and the last hour.",
+        abstract: "Show a live view of nodes, applications, events, hot keys and the last hour.",
         discussion: """
             Keys: q quits. 1 shows the overview. 2 to 7, or Tab, show a single list (nodes, tasks, hot keys, prefixes, \
-            tenants or events), which the arrow keys scroll. s changes the sort column. / filters rows by text, and \
+            applications or events), which the arrow keys scroll. s changes the sort column. / filters rows by text, and \
             Esc clears the filter.
 
             While cache-aside is on, 8 shows the stale sets stopped, queries saved and waits timed out for each of its \
@@ -16,7 +16,7 @@ struct Top: ContextCommand {
             protected.
 
             The charts cover one hour. A dot marks an interval with no data. A dotted bar marks incomplete data, \
-            because a node has restarted since then or is not responding.
+            because a node was restarting or did not respond.
 
             Any node reports on the whole cluster. If the contacted node goes down, the command switches to another \
             member whose admin port is reachable. Stale statistics are labeled with their age. If the output is not a \

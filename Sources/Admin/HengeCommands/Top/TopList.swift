@@ -6,7 +6,7 @@ struct TopList {
     enum Kind: String, CaseIterable {
         case nodes, tasks
         case hotKeys = "hot keys"
-        case prefixes, tenants, events
+        case prefixes, applications, events
         case cacheAside = "cache-aside prefixes"
         case observed = "observed prefixes"
     }
@@ -72,7 +72,7 @@ struct TopList {
         case .tasks: return TextTable(["TASK" + part, "PROGRESS"])
         case .hotKeys: return traffic("HOT KEY")
         case .prefixes: return traffic("PREFIX")
-        case .tenants: return traffic("TENANT")
+        case .applications: return TenantText.table(title: "APPLICATION" + part)
         case .events: return TextTable(["WHEN", "EVENT" + part, "MEMBER", "DETAIL"])
         case .cacheAside:
             let head = ["STALE SETS STOPPED", "QUERIES SAVED", "WAITS TIMED OUT", "CACHE-ASIDE" + part]
@@ -94,7 +94,7 @@ struct TopList {
         case .prefixes:
             let traffic = try report.traffic.get()
             return (traffic.prefixes + [traffic.other].filter { $0.reads + $0.writes > 0 }).map(row)
-        case .tenants: return try report.traffic.get().tenants.map(row)
+        case .applications: return try report.tenants.get().tenants.map { row($0, now: overview.unixMilliseconds) }
         case .cacheAside: return (overview.cacheAside ?? []).map(row)
         case .observed: return (overview.observations ?? []).map(row)
         case .events:
@@ -153,6 +153,15 @@ struct TopList {
             Row(cells: ["transfer", "\(Readable.bytes($0.bytesPerSecond))/s  \($0.from) → \($0.to)"])
         }
         return tasks(running: true) + transfers + tasks(running: false)
+    }
+
+    private static func row(_ tenant: TenantList.Tenant, now: UInt64) -> Row {
+        let rates = tenant.rates
+        let numbers: [Order: Double] = [
+            .requests: rates.reads + rates.writes, .writes: rates.writes, .bytes: Double(tenant.bytes),
+            .misses: rates.reads * (1 - (rates.hitRatio ?? 1)), .latency: Double(rates.p99 ?? 0),
+        ]
+        return Row(cells: TenantText.cells(tenant, now: now), name: tenant.name, numbers: numbers)
     }
 
     private static func row(_ counts: CacheAsideReport) -> Row {

@@ -11,6 +11,7 @@ struct TopReport: Sendable {
     var events: Result<EventList, CommandError>
     var traffic: Result<TrafficReport, CommandError>
     var history: Result<HistoryReport, CommandError>
+    var tenants: Result<TenantList, CommandError> = .success(TenantList(tenants: []))
     var round = 0
 
     static func first(by client: AdminClient) async throws(CommandError) -> TopReport {
@@ -44,6 +45,7 @@ struct TopReport: Sendable {
         let kept = last?.contacts.current == contacts.current ? last : nil
         async let events = part("/v1/events", kept?.events)
         async let traffic = part("/v1/traffic", every: trafficRounds, kept?.traffic)
+        async let tenants = part("/v1/tenants", every: trafficRounds, kept?.tenants)
         async let history = part("/v1/history", every: historyRounds, kept?.history)
         return await TopReport(
             overview: overview,
@@ -51,6 +53,7 @@ struct TopReport: Sendable {
             events: events,
             traffic: traffic,
             history: history,
+            tenants: tenants,
             round: round
         )
     }

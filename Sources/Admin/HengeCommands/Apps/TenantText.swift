@@ -1,0 +1,50 @@
+import AdminServer
+import ClusterCore
+
+/// The statistics of applications as text.
+enum TenantText {
+    /// The table of `henge top`, without rows.
+    static func table(title: String) -> TextTable {
+        let head = [title, "REQS/S", "HITS", "P99", "ERR/S", "MEMORY", "HOSTS", "FLUSHED", "EVICT/S", "CONNS"]
+        return TextTable(head, fit: .names(column: 0, spare: 4))
+    }
+
+    static func cells(_ tenant: TenantList.Tenant, now: UInt64) -> [String] {
+        [tenant.name] + cells(tenant.rates) + [
+            memory(tenant), Readable.count(tenant.hostNames.count),
+            tenant.lastFlush.map { CompactText.ago($0.lastUnixMilliseconds ?? $0.unixMilliseconds, now: now) } ?? "-",
+            CompactText.rate(tenant.rates.evictions), Readable.count(tenant.connections),
+        ]
+    }
+
+    /// One application with its hosts.
+    static func lines(_ tenant: TenantList.Tenant, columns: Int) -> [Line] {
+        let rates = cells(tenant.rates)
+        let facts = [
+            "application \(tenant.name)", "requests \(rates[0])/s", "hits \(rates[1])", "p99 \(rates[2])",
+            "errors \(rates[3])/s", "evictions \(CompactText.rate(tenant.rates.evictions))/s",
+            "items \(Readable.count(tenant.items))", "memory \(Readable.bytes(tenant.bytes))",
+            "reserved \(tenant.reservedBytes.map(Readable.bytes) ?? "none")",
+        ]
+        let head = Line.facts(facts, columns: columns) + [Line("")]
+        guard let hosts = tenant.hosts, !hosts.isEmpty else { return head + [Line("no client is connected", .faint)] }
+        let titles = ["HOST", "REQS/S", "HITS", "P99", "ERR/S", "CONNS", "GATEWAY", "ADDRESS"]
+        var table = TextTable(titles, fit: .names(column: 0, spare: 1))
+        for host in hosts {
+            let rest = [Readable.count(host.connections), host.version ?? "-", host.address ?? "-"]
+            table.add([host.name] + cells(host.rates) + rest)
+        }
+        return head + table.lines(columns: columns)
+    }
+
+    private static func cells(_ rates: Rates) -> [String] {
+        [
+            CompactText.rate(rates.requests), CompactText.percent(rates.hitRatio),
+            CompactText.latency(microseconds: rates.p99.map { Double($0) }), CompactText.rate(rates.errors),
+        ]
+    }
+
+    private static func memory(_ tenant: TenantList.Tenant) -> String {
+        tenant.reservedBytes.map { CompactText.memory(tenant.bytes, of: $0) } ?? Readable.bytes(tenant.bytes)
+    }
+}
