@@ -67,6 +67,7 @@ import Testing
         "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
         "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",
         "cluster.fence-delay": "2s", "store.buffer-memory": "32M", "cluster.rebalance-rate": "50M",
+        "cluster.forget-after": "1h",
         "cluster.fill-delay": "5s", "cluster.finalize-delay": "2h", "store.memory": "1GiB",
         "store.max-item-size": "2M", "stop.on-stop": "none", "admin.listen": "[::1]", "log.level": "debug",
         "client.backlog": "77", "client.listings": "node", "cluster.cas-bits": "32",

@@ -15,6 +15,7 @@ DIFFERENT = {
     "admin.prefix-separator": ("--prefix-separator", "/"),
     "admin.hide-keys": ("--admin-hide-keys",),
     "cluster.finalize-delay": ("--finalize-delay", "1h"),
+    "cluster.forget-after": ("--forget-after", "1h"),
     "cluster.quarantine": ("--quarantine", "false"),
     "store.save-on-stop": ("--save-on-stop",),
     "client.backlog": ("--backlog", "77"),

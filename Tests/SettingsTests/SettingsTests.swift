@@ -46,6 +46,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cluster.listen", "10.0.0.7", "\"10.0.0.7\""), ("cluster.advertise", "10.0.0.8", "\"10.0.0.8\""),
     ("cluster.seeds", "a,b:5", "[\"a\", \"b:5\"]"), ("cluster.replicas", "2", "2"),
     ("cluster.partition", "safe", "\"safe\""), ("cluster.fill-delay", "2m", "\"2m\""),
+    ("cluster.forget-after", "90m", "\"90m\""),
     ("cluster.finalize-delay", "48h", "\"48h\""), ("cluster.fence-delay", "1500ms", "\"1500ms\""),
     ("cluster.reads", "nearest", "\"nearest\""), ("client.listen-tls", "10.0.0.7", "\"10.0.0.7\""),
     ("client.tls-certificate", "c.pem", "\"c.pem\""), ("client.tls-key", "k.pem", "\"k.pem\""),
@@ -101,6 +102,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.reservations.text == "sessions=10%")
     #expect(settings.fenceDelayMilliseconds == 1500)
     #expect(settings.rereplicationDelaySeconds == 120)
+    #expect(settings.forgetAfterSeconds == 90 * 60)
     #expect(settings.finalizeDelaySeconds == 48 * 3600)
     #expect(settings.memoryBytes == 1 << 30)
     #expect(settings.itemBytesMax == 2 << 20)

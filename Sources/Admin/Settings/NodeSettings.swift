@@ -181,6 +181,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// How long a node may be down before its slices are re-replicated, in seconds: 0 to 86,400. A longer delay saves
     /// traffic at restarts, and a shorter one reduces the time that slices are under-replicated.
     package var rereplicationDelaySeconds = 30
+    /// How long a member may be down before the cluster forgets it, in seconds; 0 is never.
+    package var forgetAfterSeconds = 0
+    static let forgetAfterSecondsMax = 365 * 24 * 3600
     /// The limit on received resync data; 0 is none.
     package var rebalanceBytesPerSecond = 0
 

@@ -552,6 +552,19 @@ package enum SettingsTable {
                 """
         ),
         Setting(
+            "cluster.forget-after",
+            "--forget-after",
+            .seconds(\.forgetAfterSeconds, in: 0...NodeSettings.forgetAfterSecondsMax),
+            group: .cluster,
+            roles: [.node, .witness],
+            scope: .compared,
+            reload: .value,
+            help: """
+                how long a member may be down before the cluster forgets it, once its slices and its vote have moved; \
+                0 is never; it has no effect with --partition available
+                """
+        ),
+        Setting(
             "cluster.finalize-delay",
             "--finalize-delay",
             .seconds(\.finalizeDelaySeconds, in: 0...NodeSettings.finalizeDelaySecondsMax),

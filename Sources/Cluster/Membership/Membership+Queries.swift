@@ -42,6 +42,11 @@ extension Membership {
     /// When a member went down, by this node's clock; nil if it is not down.
     package func downSince(_ id: NodeID) -> Instant? { view.table[id]?.lost }
 
+    /// For how long a member has been down, also before this node heard of it; 0 if it is not down.
+    package func downMilliseconds(of id: NodeID, now: Instant) -> UInt64 {
+        view.table[id]?.downMilliseconds(now: now) ?? 0
+    }
+
     // MARK: Formation
 
     package var phase: MembershipPhase {

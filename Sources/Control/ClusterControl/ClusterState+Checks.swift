@@ -1,5 +1,6 @@
 package import ClusterCore
 import ClusterLog
+import Membership
 import Raft
 import SliceTable
 
@@ -13,6 +14,11 @@ extension ClusterState {
     package var logIdentity: UInt64 { log.table.branches.branchID }
 
     package var appliedLogIndex: UInt64 { log.table.appliedIndex }
+    package var partitionPolicy: PartitionPolicy { partition }
+    /// Dead members count.
+    package var memberCount: Int { membership.members.count }
+
+    package func hasForgotten(_ node: NodeID) -> Bool { membership.record(of: node)?.liveness == .forgotten }
 
     /// Whether these nodes are a quorum of the newest voters that this node knows.
     package func isQuorum(_ isIncluded: (NodeID) -> Bool) -> Bool { log.raft.newestVoters.isQuorum(isIncluded) }

@@ -5,6 +5,8 @@ package import ClusterLog
 package struct ChangeableSettings: Hashable, Sendable {
     /// How long after a member went down its slices are copied elsewhere.
     package var rereplicationDelayMilliseconds: UInt64 = 30_000
+    /// How long after a member went down the leader may forget it; nil is never.
+    package var forgetAfterMilliseconds: UInt64?
     /// The limit on the resync data that this node receives; 0 is none.
     package var rebalanceBytesPerSecond = 0
     /// How long a node that is told to stop reports that it is not ready, before it begins to hand off.

@@ -31,6 +31,8 @@ package enum ControlEffect {
     case storeVersion(ClusterVersion)
     /// This node's id belongs to another process. Reset the data directory, and start again as a new node.
     case restartAsNewNode(NewIdentity)
+    /// End the process and start it again, as the same node in its next generation. The text says why.
+    case startAgain(String)
     /// The node cannot go on; the text says why and what to do.
     case fail(String)
     /// Stop accepting clients, close connections between requests, and then call `clientsClosed`.

@@ -16,6 +16,8 @@ package enum ControlEvent: Sendable {
     case ringChanged(hash: UInt64, members: Int)
     /// A newcomer has ended the re-replication delay of a crashed member. Only the leader of the log reports it.
     case replaced(name: String, by: String)
+    /// A member has been down for `cluster.forget-after`. Only the leader of the log reports it.
+    case forgetsAbsent(name: String)
     /// A replica on that member was late, so writes continue without it.
     case late(name: String)
     /// This node was fenced, and rejoins with its items in a new generation.

@@ -38,6 +38,7 @@ package struct ControlPlane: ~Copyable {
     var events: EventRecorder
     private(set) var ticks: TickSchedule
     private var reporting: Routine
+    private var absent = AbsentMembers()
     private var random: Xoshiro256
     let startedAt: Instant
 
@@ -164,6 +165,7 @@ package struct ControlPlane: ~Copyable {
         advanceRecovery(&call)
         advanceProfile(&call)
         events.noteSeeking(cluster, &call)
+        forgetAbsentMember(&call)
         // The end of a rebalance is reported at once, because restarts and `status --wait` wait for it.
         let census = replication.summary.census
         if peers.hasReportedUnsettled, census.settled == census.primaries { reportIfDue(&call.turn) }
@@ -172,6 +174,12 @@ package struct ControlPlane: ~Copyable {
         }
         advanceLifecycle(&call)
         requests.expire(now: call.now.instant, peers: peers)
+    }
+
+    private mutating func forgetAbsentMember(_ call: inout ControlCall) {
+        guard let record = absent.review(cluster, now: call.now.instant) else { return }
+        call.effects.append(.log(.forgetsAbsent(name: record.name)))
+        withMembership(&call) { $0.forget(record.id, now: $1, effects: &$2) }
     }
 
     mutating func refreshLease(_ call: inout ControlCall) {
@@ -237,6 +245,9 @@ package struct ControlPlane: ~Copyable {
             case .event(let event): events.note(gossip: event, cluster, &call)
             case .stop(.clone(let endpoint)): events.stop(with: .restartAsNewNode(.clone(of: endpoint)), &call)
             case .stop(.superseded): events.stop(with: .restartAsNewNode(.superseded), &call)
+            // No operator may have decided this, so none can be expected to start the node.
+            case .stop(.forgotten) where configuration.changeable.forgetAfterMilliseconds != nil:
+                events.stop(with: .startAgain("the cluster has forgotten this node"), &call)
             case .stop(let reason): events.stop(with: .fail(reason.description), &call)
             case .formed:
                 recovery.noteFormed()

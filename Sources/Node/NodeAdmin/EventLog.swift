@@ -101,6 +101,11 @@ package final class EventLog: Sendable {
                 "a new member replaces a crashed one; re-replication starts now",
                 metadata: ["member": "\(name)", "replacement": "\(newcomer)"]
             )
+        case .forgetsAbsent(let name):
+            logger.notice(
+                "forgetting a member that has been down for cluster.forget-after",
+                metadata: ["member": "\(name)"]
+            )
         case .late(let name):
             logger.info("replica on \(name) is lagging; writes continue without it", metadata: ["member": "\(name)"])
         case .lifeEnded: logger.warning("this node was fenced; rejoining in a new generation with its local data")

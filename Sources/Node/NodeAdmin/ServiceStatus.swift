@@ -48,8 +48,8 @@ package final class ServiceStatus: Sendable {
     }
 
     /// Runs `prepare` between two watchdog notifications, because the node that sent them has ended.
-    package func restartingAsNewNode(_ prepare: () throws -> Void) rethrows {
-        notifier.status("restarting as a new node")
+    package func prepareNewProcess(_ status: String, _ prepare: () throws -> Void) rethrows {
+        notifier.status(status)
         notifier.watchdog()
         try prepare()
         notifier.watchdog()

@@ -58,6 +58,8 @@ package enum NodeEnd: Sendable {
     case failed(String)
     /// The node's data directory must be reset, and the process started again.
     case needsNewIdentity(NewIdentity)
+    /// The process must be started again, for that reason.
+    case startsAgain(String)
     /// The next process is to take over. The listeners are open, and `SharedState.keptClients` has the clients.
     case restarting(KeptRoutes)
 }
@@ -225,6 +227,7 @@ package final class Node: Restartable {
                 if signals.cancel().contains(where: { $0 == .terminate || $0 == .interrupt }) { isStopRequested = true }
                 // A restart would lose the signal. The next start finds the conflict again.
                 if case .needsNewIdentity = end, isStopRequested { end = .stopped }
+                if case .startsAgain = end, isStopRequested { end = .stopped }
                 if case .restarting = end, isStopRequested { end = .stopped }
                 outcome.state.withLock { $0.isKeptStoreUnused = control.isKeptStoreUnused }
                 outcome.end(end, last: control.lastSnapshot())

@@ -244,6 +244,9 @@ package final class RunningSettings: Sendable {
         (live.gatewayKeys, live.gatewayKey) = (access.gatewayKeys, access.gatewayKey)
         live.control.rereplicationDelayMilliseconds = UInt64(settings.rereplicationDelaySeconds) * 1000
         live.control.finalizeDelayMilliseconds = UInt64(settings.finalizeDelaySeconds) * 1000
+        if settings.forgetAfterSeconds > 0 {
+            live.control.forgetAfterMilliseconds = UInt64(settings.forgetAfterSeconds) * 1000
+        }
         live.control.rebalanceBytesPerSecond = settings.rebalanceBytesPerSecond
         live.control.stopDelayMilliseconds = UInt64(settings.stopDelaySeconds) * 1000
         live.control.savesOnStop = settings.savesOnStop

@@ -233,8 +233,16 @@ enum Server {
         case .failed(let failure):
             logger.critical("ended", metadata: ["reason": "\(failure)"])
             throw CommandError(.failed, failure)
+        case .startsAgain(let reason):
+            logger.warning("starting again", metadata: ["reason": "\(reason)"])
+            memory.releaseLoadedFile(isUnused: isStoreUnused, as: files.nodeGeneration)
+            service.prepareNewProcess("starting again") {}
+            writer.flush()
+            throw CommandError(.failed, "\(image.execute()); start henge again")
         case .needsNewIdentity(let reason):
-            try service.restartingAsNewNode { try files.reset(reason, hasKeyFile: settings.clusterKeyFile != nil) }
+            try service.prepareNewProcess("restarting as a new node") {
+                try files.reset(reason, hasKeyFile: settings.clusterKeyFile != nil)
+            }
             writer.flush()
             throw CommandError(.failed, "\(image.execute()); start henge again to run as a new node")
         }

@@ -33,6 +33,8 @@ package struct WorldOptions: Sendable {
     package var program = ClusterVersion.newest
     /// Nil: the default, which no run outlasts.
     package var finalizeDelayMilliseconds: UInt64?
+    /// `cluster.forget-after`; nil is never.
+    var forgetAfterMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
     package var reads = ReadPlace.primary
     /// The length of read permits; nil for the default.
@@ -644,6 +646,7 @@ package final class World {
         case .keep(let memory): process.node.directory.memory = memory
         case .storeVersion(let version): process.node.directory.version = version
         case .restartAsNewNode(let identity): restartAsNewNode(process, identity)
+        case .startAgain(let reason): startAgain(process, because: reason)
         case .fail(let reason):
             log("\(process.node.name) cannot go on: \(reason)")
             let isOutdated = runningMembers.contains { $0.control.clusterVersion > process.program }

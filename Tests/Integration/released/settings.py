@@ -26,6 +26,7 @@ VALUES = dict(
     cluster.insecure=true cluster.listen=127.0.0.5 cluster.advertise=127.0.0.8 cluster.seeds=127.0.0.2,127.0.0.3:5
     cluster.replicas=2 cluster.partition=safe cluster.fence-delay=1500ms cluster.quarantine=false cluster.cas-bits=32
     cluster.reads=nearest cluster.fill-delay=2m cluster.rebalance-rate=50M cluster.finalize-delay=48h
+    cluster.forget-after=90m
     cluster.after-outage=keep sessions.prefixes=login: store.reserve=sessions=10% cache-aside.no-wait=page:
     cache-aside.prefixes=user:,page: cache-aside.observe=* cache-aside.except=lock: cache-aside.hold-off=3s
     cache-aside.wait=0 cache-aside.window=1m cache-aside.max-open-misses=2000 disk.path=/ssd disk.size=2G

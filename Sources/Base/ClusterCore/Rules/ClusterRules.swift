@@ -28,6 +28,10 @@ package struct ClusterRules: RuleSet {
     package var recoveryAwaitsMembers = true
     /// A new node at a dead member's address gets none of its calls, and the dead member is retired.
     package var allowsAddressReuse = true
+    /// `cluster.forget-after` applies only while a side without a quorum cannot serve.
+    package var forgetsOnlyWhenSafe = true
+    /// It does not apply to the members that a fork of the log has left behind.
+    package var forksRememberAbsentMembers = true
     /// Of two sides of a split, the one that took writes continues.
     package var writingSideWins = true
     /// The leader finalizes an upgrade only if every member supports it.

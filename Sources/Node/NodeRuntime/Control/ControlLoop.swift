@@ -320,6 +320,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         case .restartAsNewNode(let reason):
             end = .needsNewIdentity(reason)
             finish()
+        case .startAgain(let reason): startAgain(reason)
         case .fail(let reason):
             end = .failed(reason)
             loop.stop()
@@ -357,6 +358,11 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             finish(.restart)
         case .finished: finish()
         }
+    }
+
+    private func startAgain(_ reason: String) {
+        end = .startsAgain(reason)
+        finish()
     }
 
     private func finish(_ message: WorkerPort.Message = .stop) {

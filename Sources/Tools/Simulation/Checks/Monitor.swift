@@ -238,6 +238,7 @@ extension World {
         // Without a wipe or a restore, neither has a cause, and neither excuses anything.
         case .recovered, .forkDetected:
             if !monitor.replacedDirectories.isEmpty { excuseLostLog() }
+        case .forgetsAbsent(let name): checkForgetting(of: name, at: process)
         case .separated: noteFork(at: process)
         case .membership(let event): watchReturns(event, at: process)
         case .quarantined(let name, let evidence): checkQuarantine(of: name, evidence, at: process)

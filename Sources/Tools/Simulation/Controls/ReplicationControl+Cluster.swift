@@ -114,6 +114,18 @@ extension ReplicationControl {
             breaks: .service,
             like: "a new node at a dead member's address"
         ),
+        ReplicationControl(
+            "forgetsOnlyWhenSafe",
+            NodeRules(cluster: .without(\.forgetsOnlyWhenSafe)),
+            breaks: .oneCluster,
+            like: "nobody is forgotten where both sides serve"
+        ),
+        ReplicationControl(
+            "forksRememberAbsentMembers",
+            NodeRules(cluster: .without(\.forksRememberAbsentMembers)),
+            breaks: .oneCluster,
+            like: "a forced bootstrap forgets nobody"
+        ),
         // Ids are random here, so that with some loads the other side wins the tie.
         ReplicationControl(
             "writingSideWins",

@@ -50,6 +50,13 @@ extension World {
         fail("WRONG RING after \(limit) ms: \(snapshots().map(\.ringSize)) members, expected \(count)")
     }
 
+    /// Fails unless every member that has a lease lists so many members, dead ones included, within `limit` milliseconds.
+    func awaitMembers(_ count: Int, within limit: UInt64) {
+        func counts() -> [Int] { runningMembers.filter(isServing).map { $0.control.cluster.memberCount } }
+        if run(atMostMilliseconds: limit, until: { Set(counts()) == [count] }) { return }
+        fail("WRONG MEMBERS after \(limit) ms: \(counts()), expected \(count)")
+    }
+
     private func snapshots(without excluded: [Int] = []) -> [ClusterSnapshot] {
         runningMembers.filter { !$0.isPaused && !excluded.contains($0.node.index) }
             .map { $0.control.snapshot(now: now($0)) }

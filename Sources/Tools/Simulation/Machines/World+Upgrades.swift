@@ -64,6 +64,7 @@ extension World {
         var settings = ChangeableSettings()
         settings.rereplicationDelayMilliseconds = options.rereplicationDelayMilliseconds
         if let delay = options.finalizeDelayMilliseconds { settings.finalizeDelayMilliseconds = delay }
+        settings.forgetAfterMilliseconds = options.forgetAfterMilliseconds
         settings.replicas = node.replicas
         settings.savesOnStop = node.savesOnStop
         if options.load.hasCompression {

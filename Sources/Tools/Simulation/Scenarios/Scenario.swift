@@ -42,6 +42,8 @@ package struct Scenario: Sendable {
         case keepVoters(UInt64)
         /// Every ring has so many members within so many milliseconds.
         case awaitRing(Int, UInt64)
+        /// The same for the member list, dead members included.
+        case awaitMembers(Int, UInt64)
         case flushAll
         /// Another tenant writes keys of the same names, and flushes what it has.
         case flushOther
@@ -235,6 +237,7 @@ package struct Scenario: Sendable {
     var isUnrepaired = false
     var permitMilliseconds: UInt64?
     package var finalizeDelayMilliseconds: UInt64?
+    var forgetAfterMilliseconds: UInt64?
     /// Nil: that of `WorldOptions`.
     package var rereplicationDelayMilliseconds: UInt64?
     package var partition = PartitionPolicy.safe
@@ -316,6 +319,7 @@ extension Scenario {
         options.hasOrderedIDs = hasOrderedIDs
         options.program = program
         options.finalizeDelayMilliseconds = finalizeDelayMilliseconds
+        options.forgetAfterMilliseconds = forgetAfterMilliseconds
         if let delay = rereplicationDelayMilliseconds { options.rereplicationDelayMilliseconds = delay }
         options.partition = partition
         options.reads = reads
@@ -442,6 +446,7 @@ extension Scenario {
         case .awaitVoters(let count, let limit, let nodes): world.awaitVoters(count, without: nodes, within: limit)
         case .keepVoters(let milliseconds): world.keepVoters(milliseconds: milliseconds)
         case .awaitRing(let count, let limit): world.awaitRing(count, within: limit)
+        case .awaitMembers(let count, let limit): world.awaitMembers(count, within: limit)
         case .retire(let index): world.retire(index)
         case .storeBatch(let count): DeleteBatch.store(count: count, in: world)
         case .deleteBatch(let timeout): DeleteBatch.send(timeoutMilliseconds: timeout, in: world)
@@ -552,7 +557,7 @@ extension Scenario {
     /// The scenarios that are run by name.
     package static let all =
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
-        + ofLargeClusters + ofSickNodes + ofVotes + ofReservations + ofFlushes
+        + ofLargeClusters + ofSickNodes + ofVotes + ofForgetting + ofReservations + ofFlushes
 
     /// A scenario that is written as a schedule.
     static func scripted(_ name: String, _ schedule: String) -> Scenario {

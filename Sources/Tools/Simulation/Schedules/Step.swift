@@ -15,7 +15,7 @@ extension Scenario.Step {
         case cutGateways, slewGateways, localRace
         case reserve, flood, checkReservations
         case flushPrefix, awaitSweep
-        case awaitVoters, keepVoters, awaitRing
+        case awaitVoters, keepVoters, awaitRing, awaitMembers
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
@@ -56,6 +56,7 @@ extension Scenario.Step {
             (["awaitVoters \(count) \(limit)"] + nodes.map(name)).joined(separator: " ")
         case .keepVoters(let milliseconds): "keepVoters \(milliseconds)"
         case .awaitRing(let count, let limit): "awaitRing \(count) \(limit)"
+        case .awaitMembers(let count, let limit): "awaitMembers \(count) \(limit)"
         case .retire(let node): "retire \(name(node))"
         case .storeBatch(let count): "storeBatch \(count)"
         case .deleteBatch(let timeout): "deleteBatch \(timeout)"
@@ -184,6 +185,8 @@ extension Scenario.Step {
             let count = Int(try words.number("a number of voters", in: 1...5))
             self = .awaitVoters(count, try words.number("a time"), without: try words.nodes())
         case .keepVoters: self = .keepVoters(try words.number("a time"))
+        case .awaitMembers:
+            self = .awaitMembers(Int(try words.number("a number of nodes", in: 1...1000)), try words.number("a time"))
         case .awaitRing:
             self = .awaitRing(Int(try words.number("a number of nodes", in: 1...1000)), try words.number("a time"))
         case .retire: self = .retire(try words.node())
@@ -314,7 +317,7 @@ extension Scenario.Step {
             [node]
         case .partition(let left, let right): left + right
         case .awaitVoters(_, _, let nodes): nodes
-        case .keepVoters, .awaitRing: []
+        case .keepVoters, .awaitRing, .awaitMembers: []
         case .reserve, .flood, .checkReservations: []
         case .flushPrefix, .awaitSweep: []
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
@@ -382,7 +385,7 @@ extension Scenario.Step {
             .setPartition, .setFenceDelay, .expectNoLease, .watchResync, .awaitVersion, .awaitReplicas,
             .awaitQuarantine, .drainSick, .expectLatency:
             .auxiliary
-        case .awaitVoters, .keepVoters, .awaitRing: .none
+        case .awaitVoters, .keepVoters, .awaitRing, .awaitMembers: .none
         case .reserve, .flood, .checkReservations: .none
         case .flushPrefix, .awaitSweep: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
