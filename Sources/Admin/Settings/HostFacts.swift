@@ -42,18 +42,23 @@ package struct HostFacts: Hashable, Sendable {
         self.home = home
     }
 
-    /// The facts of this host and process.
-    package static func current(environment: [String: String]) -> HostFacts {
+    /// See `name`.
+    package static var currentName: String {
         var buffer = [CChar](repeating: 0, count: 256)
         let failed = gethostname(&buffer, buffer.count - 1) != 0
         let bytes = buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         let label = String(decoding: bytes, as: UTF8.self).split(separator: ".").first.map(String.init) ?? ""
+        return failed || label.isEmpty ? "node" : label
+    }
+
+    /// The facts of this host and process.
+    package static func current(environment: [String: String]) -> HostFacts {
         func path(_ name: String) -> String? {
             environment[name].flatMap { $0.hasPrefix("/") ? $0 : nil }
         }
         let limits = ProcessLimits(reading: read)
         var facts = HostFacts(
-            name: failed || label.isEmpty ? "node" : label,
+            name: currentName,
             processors: min(sysconf(Int32(_SC_NPROCESSORS_ONLN)), limits.processors),
             isRoot: geteuid() == 0,
             memoryBytes: min(sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE)), limits.memoryBytes),

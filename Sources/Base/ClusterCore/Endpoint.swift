@@ -16,6 +16,8 @@ public enum IPAddress: Hashable, Comparable, Sendable {
         }
     }
 
+    public var isV4: Bool { if case .v4 = self { true } else { false } }
+
     /// 0.0.0.0 or ::, "every address of this host".
     public var isUnspecified: Bool {
         switch self {

@@ -8,6 +8,8 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var supportedVersion = ClusterVersion.newest
     /// This node was a member of a cluster before this start.
     package var wasMember = false
+    /// The only seed is a name that may stand for several machines, and that lists them as they come and go.
+    package var hasGroupSeed = false
     /// The id of the cluster whose log this node follows, or followed before this start. This is the initial value;
     /// see `Membership.setClusterID`.
     package var clusterID: UInt64?
@@ -83,7 +85,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     /// A member calls the seeds that are not among the living at this interval, jittered. It is shorter than the time
     /// for which a reinstalled seed listens.
     package var lostSeedCallMilliseconds: UInt64 = 800
-    /// A member that is alone resolves the seeds' names at this interval; also the interval of the calls for a node that
+    /// A member that is alone, or has a group as its seed, resolves the seeds' names at this interval; also the interval of the calls for a node that
     /// does not follow `listenBeforeBootstrap`.
     package var lostSeedRetryMilliseconds: UInt64 = 5000
     /// The most lost seeds that are contacted at a time. The probability of a contact is min(1, this / live members).

@@ -235,6 +235,8 @@ package struct MembershipSeeking: Hashable, Sendable {
     /// How many do, by what this node knows.
     package var agreeing: Int
     package var delay: Delay?
+    /// The name of a group that lists too few machines for a bootstrap.
+    package var shortGroup: String? = nil
 }
 
 extension MembershipSeeking.Delay: CustomStringConvertible {

@@ -59,6 +59,7 @@ extension RuntimeConfiguration {
         }
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
+        membership.hasGroupSeed = settings.hasGroupSeed(hostName: HostFacts.currentName)
         if keyRing != nil { membership.datagramBytesMax -= GossipEncryptor.overheadBytes }
 
         let own = MemberRecord(

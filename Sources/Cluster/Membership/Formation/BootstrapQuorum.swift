@@ -2,6 +2,9 @@ import ClusterCore
 
 /// Decides from the contacts' answers whether a seeking node may form a cluster, and with which nodes.
 struct BootstrapQuorum {
+    /// The name of a new group may show each machine only itself, or one other. Each would then start a cluster.
+    private static let groupFoundersMin = 3
+
     let configuration: MembershipConfiguration
     let contacts: SeedContacts
     let view: MemberView
@@ -15,7 +18,7 @@ struct BootstrapQuorum {
         let byMemory = contacts.isAloneInList
         let listHash = contacts.listHash
         var result: [MemberRecord] = []
-        for contact in contacts.contacts where byMemory || contact.isSeed {
+        for contact in contacts.contacts where contact.isSeed || (byMemory && contact.isRemembered) {
             guard !contact.isSelf, let answer = freshAnswer(of: contact), answer.seesMe, !answer.joined,
                 answer.supportedVersion >= view.clusterVersion,
                 byMemory || answer.seedListHash == listHash, !result.contains(where: { $0.id == answer.record.id })
@@ -42,7 +45,8 @@ struct BootstrapQuorum {
 
     /// Former members need only a majority, because they found no new cluster log.
     private func seedsNeeded(of total: Int) -> Int {
-        configuration.wasMember || !configuration.clusterRules.bootstrapNeedsAllSeeds ? total / 2 + 1 : total
+        if configuration.wasMember || !configuration.clusterRules.bootstrapNeedsAllSeeds { return total / 2 + 1 }
+        return configuration.hasGroupSeed ? max(total, Self.groupFoundersMin) : total
     }
 
     /// Whether this former member enters the joined stage alone, and invites the nodes that answered.
@@ -57,7 +61,7 @@ struct BootstrapQuorum {
 
     private func haveAllAnswered(_ condition: (SeedAnswer) -> Bool) -> Bool {
         contacts.unresolvedCount == 0
-            && contacts.contacts.allSatisfy { $0.isSelf || freshAnswer(of: $0).map(condition) == true }
+            && contacts.contacts.allSatisfy { $0.isSelf || $0.isSpare || freshAnswer(of: $0).map(condition) == true }
     }
 
     private func freshAnswer(of contact: SeedContact) -> SeedAnswer? { contact.freshAnswer(configuration, now: now) }
@@ -81,6 +85,7 @@ struct BootstrapQuorum {
                 let (name, agrees) = (given.record.name, agreed.contains { $0.id == given.record.id })
                 answer = given.joined ? .joined(name: name) : .seeking(name: name, agrees: agrees)
             } else {
+                if contact.isSpare { continue }
                 answer = .silent
             }
             let seed = contacts.seeds.first { $0.addresses?.contains(contact.endpoint) == true }
@@ -88,11 +93,13 @@ struct BootstrapQuorum {
             result.append(.init(label: label, endpoint: contact.endpoint, answer: answer))
         }
         let size = contacts.listSize
+        let needed = size.hasSelf ? seedsNeeded(of: size.total) : 0
         return MembershipSeeking(
             contacts: result,
-            needed: size.hasSelf ? seedsNeeded(of: size.total) : 0,
+            needed: needed,
             agreeing: agreed.count + (size.hasSelf ? 1 : 0),
-            delay: delay
+            delay: delay,
+            shortGroup: needed > size.total ? contacts.seeds.first?.host.host : nil
         )
     }
 }

@@ -45,7 +45,7 @@ struct Formation: Sendable {
     private var hasResumed = false
     /// When the seeds that are not living members are called next.
     private var nextLostCall: Instant
-    /// When a member that is alone resolves the seeds' names again.
+    /// When a member that is alone, or in a group, resolves the seeds' names again.
     private var nextLostResolve: Instant
 
     init(_ configuration: MembershipConfiguration, contacts: SeedContacts, now: Instant) {
@@ -221,8 +221,8 @@ struct Formation: Sendable {
         using numbers: inout NumberSource,
         output: inout MembershipOutput
     ) {
-        let isResolved = contacts.seeds[index].addresses?.isEmpty == false
-        let wait = isResolved ? configuration.seedRetryMostMilliseconds : configuration.seedRetryMilliseconds * 4
+        let isSettled = contacts.seeds[index].addresses?.isEmpty == false && !configuration.hasGroupSeed
+        let wait = isSettled ? configuration.seedRetryMostMilliseconds : configuration.seedRetryMilliseconds * 4
         contacts.scheduleResolve(index, at: now.advanced(byMilliseconds: max(1, numbers.jittered(wait))))
         output.append(.resolve(contacts.beginLookup(index, now: now)))
     }
@@ -466,7 +466,8 @@ struct Formation: Sendable {
         let most = configuration.lostSeedTriesMax
         guard Int.random(in: 0..<view.aliveCount, using: &numbers) < most else { return }
         let living = view.livingOthers
-        if living.isEmpty, nextLostResolve <= now {
+        // A group's name may have shown other machines another list, so that they have formed a cluster of their own.
+        if living.isEmpty || configuration.hasGroupSeed, nextLostResolve <= now {
             nextLostResolve = now.advanced(byMilliseconds: numbers.jittered(configuration.lostSeedRetryMilliseconds))
             for index in contacts.seeds.indices where contacts.seeds[index].isName {
                 resolveSeed(index, now: now, using: &numbers, output: &output)

@@ -14,6 +14,12 @@ struct Seed: Sendable {
 
     var isName: Bool { nextResolve != .distantFuture }
 
+    /// The addresses that count as nodes. A name can have one of each IP version for a node, which listens on only one.
+    func nodeAddresses(like own: IPAddress) -> [Endpoint] {
+        let alike = (addresses ?? []).filter { $0.address.isV4 == own.isV4 }
+        return alike.isEmpty ? addresses ?? [] : alike
+    }
+
     func names(_ endpoints: Set<Endpoint>) -> Bool { addresses?.contains(where: endpoints.contains) == true }
 
     /// Whether the seed needs no lookup, or a lookup that began at or after that time has ended.
@@ -35,6 +41,9 @@ struct SeedContact: Sendable {
     var foreignCluster: String?
     /// The member that has responded at this address since this node joined.
     var memberName: String?
+
+    /// A seed's address of the other IP version. It may lead to a cluster, but a bootstrap does not wait for it.
+    var isSpare: Bool { !isSeed && !isRemembered }
 
     /// The last answer, unless it is older than the longest backoff.
     func freshAnswer(_ configuration: MembershipConfiguration, now: Instant) -> SeedAnswer? {
@@ -131,12 +140,12 @@ struct SeedContacts: Sendable {
         // A failed look-up says nothing about addresses that were good before.
         if addresses.isEmpty && seeds[index].addresses != nil { return }
         seeds[index].addresses = Array(addresses.prefix(limit))
-        let wanted = seeds.flatMap { $0.addresses ?? [] }
-        for index in contacts.indices where contacts[index].isSeed {
-            contacts[index].isSeed = wanted.contains(contacts[index].endpoint)
-        }
-        contacts.removeAll { !$0.isSeed && !$0.isRemembered }
-        for endpoint in wanted { addContact(endpoint, isSeed: true, isRemembered: false, now: now) }
+        let all = seeds.flatMap { $0.addresses ?? [] }
+        let counted = seeds.flatMap { $0.nodeAddresses(like: own.address) }
+        for index in contacts.indices { contacts[index].isSeed = counted.contains(contacts[index].endpoint) }
+        contacts.removeAll { $0.isSpare && !all.contains($0.endpoint) }
+        for endpoint in counted { addContact(endpoint, isSeed: true, isRemembered: false, now: now) }
+        for endpoint in all { addContact(endpoint, isSeed: false, isRemembered: false, now: now) }
     }
 
     private mutating func addContact(_ endpoint: Endpoint, isSeed: Bool, isRemembered: Bool, now: Instant) {
@@ -283,7 +292,7 @@ struct SeedContacts: Sendable {
 
     /// How many nodes the list has, and whether this node is one of them.
     var listSize: (total: Int, hasSelf: Bool) {
-        if isAloneInList { return (contacts.count { !$0.isSelf } + 1, true) }
+        if isAloneInList { return (contacts.count { !$0.isSelf && !$0.isSpare } + 1, true) }
         return (list.count + unresolvedCount, contacts.contains { $0.isSelf && $0.isSeed })
     }
 

@@ -22,6 +22,9 @@ extension MembershipSeeking {
             needed > 0
             ? "waiting for seeds: \(agreeing) of the \(needed) needed to bootstrap agree"
             : "waiting for seeds: none is part of this cluster"
+        if let shortGroup {
+            text += "; \(shortGroup) lists too few machines for a new group: start more, or run 'henge form' on one"
+        }
         for line in foreign { text += "; " + line }
         if !differing.isEmpty { text += "; no agreement on the seeds with " + differing.joined(separator: ", ") }
         if !unresolved.isEmpty { text += "; cannot resolve " + unresolved.joined(separator: ", ") }

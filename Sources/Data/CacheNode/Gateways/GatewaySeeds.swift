@@ -68,7 +68,3 @@ struct GatewaySeeds {
         return earlier.map { !addresses.isEmpty && Set(addresses) != Set($0) } ?? true
     }
 }
-
-extension IPAddress {
-    fileprivate var isV4: Bool { if case .v4 = self { true } else { false } }
-}
