@@ -1,6 +1,6 @@
 import CacheNode
 import CacheStore
-import ClusterCore
+package import ClusterCore
 import ClusterLog
 import HashRing
 import Membership
@@ -61,6 +61,13 @@ extension ClusterState {
     }
 
     // MARK: - Members
+
+    package var isJoined: Bool { membership.isJoined }
+
+    /// The cluster addresses of the other members; nil until this node is part of a cluster.
+    package var otherAddresses: [Endpoint]? {
+        isJoined ? membership.members.filter { $0.id != log.id }.map(\.cluster) : nil
+    }
 
     /// The present generations of all members, by their numbers.
     var presentMembers: [(index: Int, record: MemberRecord)] {

@@ -292,6 +292,14 @@ package final class Node: Restartable {
         if post(.stopByHandoff) { _ = post(.stop) }
     }
 
+    /// Ends at once, without a handoff, so that the process starts again.
+    package func startAgain(because reason: String) { _ = post(.startAgain(reason)) }
+
+    /// See `ClusterState.otherAddresses`. It is nil after the node's end too.
+    package func otherAddresses() async -> [Endpoint]? {
+        await look { plane, _ in plane.cluster.otherAddresses } ?? nil
+    }
+
     /// Posts to the control loop unless it has ended; returns whether it was posted.
     private func post(_ message: ControlPort.Message) -> Bool {
         outcome.state.withLock { state in

@@ -79,6 +79,8 @@ package struct RuntimeConfiguration: Sendable {
     package var memory = ClusterMemory()
     /// The cluster version of the data directory.
     package var storedVersion = ClusterVersion.first
+    /// Nil if a setting gives the node's IP address, which then never changes.
+    package var addressGuard: AddressGuard?
 
     /// Whether the node knows no other, and so will soon answer by itself.
     var startsAlone: Bool { seeds.isEmpty && (memory.members ?? []).isEmpty }

@@ -34,6 +34,7 @@ package final class HotRestart: Sendable {
     private let notifier: ServiceNotifier
     private let logger: Logger
     private let plan = Mutex<Plan?>(nil)
+    private let mayChangeAddress = Atomic(false)
     /// The disk blocks.
     private let queue = DispatchQueue(label: "henge.restart")
 
@@ -61,12 +62,16 @@ package final class HotRestart: Sendable {
     /// What the process does after the preflight, for the task's report.
     var firstStep: String { memory == nil ? "pausing clients" : "handing off slices" }
 
+    /// The node's address has become wrong, so the next process may advertise another.
+    func allowAddressChange() { mayChangeAddress.store(true, ordering: .relaxed) }
+
     /// Throws why the process cannot restart now.
     func check(_ process: any Restartable, mayLoseItems: Bool) async throws(CommandError) -> Preflight.Reply {
         var reply = try await preflight.run(
             memory: memory,
             connections: mayLoseItems ? 0 : Int(process.shared.facts().process.connections),
-            isIsolated: process.shared.isIsolated
+            isIsolated: process.shared.isIsolated,
+            mayChangeAddress: mayChangeAddress.load(ordering: .relaxed)
         )
         if memory?.arena == nil { reply.keepsStore = false }
         if let obstacle = await process.restartObstacle(keepsStore: reply.keepsStore, mayLoseItems: mayLoseItems) {

@@ -47,6 +47,7 @@ package struct Preflight: Sendable {
     package static let flag = "--preflight="
     private static let timeoutMilliseconds: UInt64 = 10_000
     private static let replyPrefix = "preflight: "
+    private static let addressKey = "cluster.listen or cluster.advertise"
     /// The lock, the store and its checkpoint.
     private static let otherDescriptorCount = 3
 
@@ -70,7 +71,7 @@ package struct Preflight: Sendable {
         if settings.isGateway { return ["cluster.name": settings.clusterName] }
         return [
             "name": settings.name, "data-dir": settings.dataDirectory, "witness": "\(settings.isWitness)",
-            "cluster.name": settings.clusterName, "cluster.listen or cluster.advertise": "\(configuration.own.cluster)",
+            "cluster.name": settings.clusterName, addressKey: "\(configuration.own.cluster)",
             "cluster.key-file": configuration.keyRing == nil ? "none" : "a key",
         ]
     }
@@ -85,13 +86,14 @@ package struct Preflight: Sendable {
     func run(
         memory: StoreMemory?,
         connections: Int,
-        isIsolated: Bool
+        isIsolated: Bool,
+        mayChangeAddress: Bool
     ) async throws(CommandError) -> Reply {
         let request = Request(
             storeFormat: memory == nil ? 0 : StoreCheckpoint.format,
             shardCount: memory?.layout.shardCount ?? 0,
             sockets: Array(listeners.inUse.keys),
-            fixed: fixed,
+            fixed: fixed.filter { !mayChangeAddress || $0.key != Self.addressKey },
             diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) },
             memoryBytes: memory == nil ? nil : memoryBytes,
             isIsolated: isIsolated

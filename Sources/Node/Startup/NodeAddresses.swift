@@ -1,37 +1,39 @@
-import ClusterCore
+package import ClusterCore
 import Glibc
-import HengeCommands
+package import HengeCommands
 import NodeRuntime
 import Reactor
-import Settings
+package import Settings
 
 /// The addresses that a node listens on and advertises, with all names resolved.
-struct NodeAddresses {
-    let advertised: IPAddress
+package struct NodeAddresses {
+    let choice: AddressChoice
     private(set) var cluster: Endpoint
-    private(set) var clients: [Endpoint]
-    private(set) var secured: [Endpoint]
+    let clients: [Endpoint]
+    let secured: [Endpoint]
     /// The listeners that belong to tenants.
     private(set) var tenantPlaces: [ClientPlace] = []
 
     private static let anyV4 = IPAddress.v4(0)
     private static let anyV6 = IPAddress.v6(0, 0)
 
-    init(_ settings: NodeSettings) throws(CommandError) {
+    /// - Parameter members: the cluster addresses of the members that the node remembers.
+    init(_ settings: NodeSettings, members: [Endpoint]) throws(CommandError) {
         cluster = try Endpoint(resolving: settings.clusterListen)
-        clients = try Self.listeners(settings.clientListen)
-        secured = try Self.listeners(settings.tlsListen)
-        advertised = try Self.advertised(settings, listening: cluster.address)
-        // No node could reach the default address, which is IPv4.
-        if cluster.address == Self.anyV4, case .v6 = advertised {
-            cluster = Endpoint(Self.anyV6, port: cluster.port)
-            (clients, secured) = (Self.addingV6(clients), Self.addingV6(secured))
+        let choice = try Self.choose(settings, members: members)
+        // Others reach a wildcard at the advertised address, so it must have that IP version.
+        if cluster.address.isUnspecified { cluster.address = choice.address.isV4 ? Self.anyV4 : Self.anyV6 }
+        func listeners(_ places: [HostAndPort]) throws(CommandError) -> [Endpoint] {
+            let endpoints = try Self.listeners(places)
+            return choice.address.isV4 ? endpoints : Self.addingV6(endpoints)
         }
+        self.choice = choice
+        (clients, secured) = (try listeners(settings.clientListen), try listeners(settings.tlsListen))
         for listener in settings.tenantListeners {
             let tenant = StoredKey.number(ofTenant: listener.tenant)
             switch listener.place {
-            case .open(let place): tenantPlaces += try Self.listeners([place]).map { .open($0, tenant: tenant) }
-            case .secured(let place): tenantPlaces += try Self.listeners([place]).map { .secured($0, tenant: tenant) }
+            case .open(let place): tenantPlaces += try listeners([place]).map { .open($0, tenant: tenant) }
+            case .secured(let place): tenantPlaces += try listeners([place]).map { .secured($0, tenant: tenant) }
             case .local(let path):
                 tenantPlaces.append(.local(path: path, mode: UInt32(settings.unixMode), tenant: tenant))
             }
@@ -60,17 +62,19 @@ struct NodeAddresses {
         return all
     }
 
-    /// The setting, else the address of the cluster port, else this end of the route to a seed.
-    private static func advertised(_ settings: NodeSettings, listening: IPAddress) throws(CommandError) -> IPAddress {
-        let port = settings.clusterListen.port
-        guard settings.advertise != nil || !listening.isUnspecified else {
-            return routeToSeeds(settings.seeds, port: port)
+    /// The setting, else the address of the cluster port, else this end of the route to the other nodes.
+    package static func choose(_ settings: NodeSettings, members: [Endpoint]) throws(CommandError) -> AddressChoice {
+        guard let host = settings.advertisedHost else {
+            let prefersV6 = IPAddress(settings.clusterListen.host) == anyV6
+            return AddressChoice(seeds: settings.seeds, members: members, prefersV6: prefersV6)
         }
-        let host = settings.advertise ?? settings.clusterListen.host
-        let address =
-            settings.advertise == nil ? listening : try Endpoint(resolving: HostAndPort(host: host, port: port)).address
-        func isRemote(_ seed: HostAndPort) -> Bool { lookUp(seed).first?.address.isLoopback == false }
-        guard address.isLoopback, let remote = settings.seeds.first(where: isRemote) else { return address }
+        let address = try Endpoint(resolving: HostAndPort(host: host, port: settings.clusterListen.port)).address
+        func isRemote(_ seed: HostAndPort) -> Bool {
+            (try? Resolver.look(up: seed).get())?.first?.address.isLoopback == false
+        }
+        guard address.isLoopback, let remote = settings.seeds.first(where: isRemote) else {
+            return AddressChoice(given: address)
+        }
         throw CommandError(
             .usage,
             """
@@ -80,24 +84,17 @@ struct NodeAddresses {
         )
     }
 
-    /// Debian maps a host's own name to 127.0.1.1, so loopback counts only if every seed is there.
-    private static func routeToSeeds(_ seeds: [HostAndPort], port: UInt16) -> IPAddress {
-        var (loopback, areAllLocal): (IPAddress?, Bool) = (nil, true)
-        for seed in seeds {
-            let routes = lookUp(seed).compactMap { try? Socket.localAddress(toward: $0) }.filter { !$0.isUnspecified }
-            if let route = routes.first(where: { !$0.isLoopback }) { return route }
-            // The node listens on IPv4 by default.
-            loopback = loopback ?? routes.first { if case .v4 = $0 { true } else { false } } ?? routes.first
-            areAllLocal = areAllLocal && !routes.isEmpty
-        }
-        if let loopback, areAllLocal { return loopback }
-        // The default route. Nothing is sent to these documentation addresses (RFC 5737, RFC 3849).
-        let outside = [IPAddress.v4(203 << 24 | 113 << 8 | 1), .v6(0x2001_0db8 << 32, 1)]
-        let route = outside.lazy.compactMap { try? Socket.localAddress(toward: Endpoint($0, port: port)) }.first
-        return route ?? loopback ?? .v4(127 << 24 | 1)
+    /// The place of an admin port. One on `[::]` accepts IPv4 too.
+    static func adminPlace(_ place: HostAndPort, advertised: IPAddress) -> HostAndPort {
+        !advertised.isV4 && IPAddress(place.host) == anyV4 ? HostAndPort(host: "::", port: place.port) : place
     }
+}
 
-    private static func lookUp(_ place: HostAndPort) -> [Endpoint] { (try? Resolver.look(up: place).get()) ?? [] }
+extension NodeSettings {
+    /// The name or address that other nodes are to use; nil if the routes decide.
+    package var advertisedHost: String? {
+        advertise ?? (IPAddress(clusterListen.host)?.isUnspecified == true ? nil : clusterListen.host)
+    }
 }
 
 extension Endpoint {

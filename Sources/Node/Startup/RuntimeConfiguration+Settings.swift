@@ -21,9 +21,9 @@ extension RuntimeConfiguration {
         if settings.isWitness, settings.seeds.isEmpty {
             throw CommandError(.usage, "a witness cannot run alone: list the cluster's nodes in --seeds")
         }
-        let addresses = try NodeAddresses(settings)
+        let addresses = try NodeAddresses(settings, members: identity.rememberedEndpoints)
         let (advertised, cluster, clients, secured) = (
-            addresses.advertised, addresses.cluster, addresses.clients, addresses.secured
+            addresses.choice.address, addresses.cluster, addresses.clients, addresses.secured
         )
         let local = settings.unixSocket.map { ClientPlace.local(path: $0, mode: UInt32(settings.unixMode)) }
         let admin = try Endpoint(resolving: settings.adminListen)
@@ -106,6 +106,10 @@ extension RuntimeConfiguration {
             gossip: settings.gossip == .tcp ? .tcp : .udp,
             keyRing: keyRing
         )
+        if settings.advertisedHost.flatMap({ IPAddress($0) }) == nil {
+            let isRouted = settings.advertisedHost == nil
+            configuration.addressGuard = AddressGuard(advertised, isRouted: isRouted, peer: addresses.choice.peer)
+        }
         configuration.withheldBytes = settings.withheldBytes
         try configuration.addDisk(settings)
         configuration.backlog = settings.backlog

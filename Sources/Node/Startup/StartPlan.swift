@@ -39,6 +39,7 @@ package struct StartPlan {
         logger: Logger? = nil
     ) throws(CommandError) {
         var given = resolved.settings
+        var settings: NodeSettings
         if resolved.defaultListener == .behindLogin, !given.isWitness,
             try AccessFiles.users(at: given.usersFile)?.fallback != nil
         {
@@ -63,6 +64,10 @@ package struct StartPlan {
             access = try AccessFiles(given, listener: defaultListener)
             configuration = try RuntimeConfiguration.make(gateway: given, RunningSettings.live(given, resolved, access))
         }
+        let advertised = configuration.own.cluster.address
+        settings.adminListen = NodeAddresses.adminPlace(settings.adminListen, advertised: advertised)
+        settings.metricsListen = settings.metricsListen.map { NodeAddresses.adminPlace($0, advertised: advertised) }
+        self.settings = settings
         diskFile = DiskFile(settings.disk, byteCount: configuration.disk?.fileBytes)
         try diskFile?.check(mayBeAnotherUser: mayBeAnotherUser)
         do throws(SettingsError) {

@@ -189,6 +189,9 @@ enum Server {
         defer { problems.cancel() }
         let fileWatch = Task { await running.watchFiles(adoptedBy: node.adopt) }
         defer { fileWatch.cancel() }
+        let addresses = AddressWatch(node, settings: settings, restart: restart, restarts: own, logger: logger)
+        let addressWatch = Task { await addresses.run() }
+        defer { addressWatch.cancel() }
         let admins = try await openAdminPorts(settings, listeners, administration, gate, logger)
         if let interim = image.interim {
             Task { [flags = manifest?.flags?.parsed] in await restart.complete(interim, node, flags: flags) }
@@ -207,6 +210,7 @@ enum Server {
         service.started()
         let status = Task { await service.report(on: node) }
         let end = await node.ended()
+        addressWatch.cancel()
         fileWatch.cancel()
         if case .stopped = end { saveSignal?.protectSaving() }
         journal.cancel()

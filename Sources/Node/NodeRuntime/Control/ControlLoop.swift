@@ -25,6 +25,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private let cluster: ClusterSockets
     private let accepts: AcceptThread
     private let resolver: Resolver
+    private let addressGuard: AddressGuard?
     private let ringQueue = DispatchQueue(label: "henge-ring")
     private var plane: ControlPlane
     private var call: ControlCall
@@ -65,6 +66,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         pause = ClientPause(shared.workers)
         resolver = try Resolver(waking: loop.waker)
         let configuration = shared.configuration
+        addressGuard = configuration.addressGuard
         descriptors = DescriptorBudget(settings: configuration.live, workers: configuration.workers)
         hello = Hello(
             clusterName: configuration.clusterName,
@@ -108,7 +110,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             case .inquire(_, _, let reply): reply(.some(nil))
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
-                .answered, .begin, .stop, .stopByHandoff, .reload, .settings, .paused, .log, .suspect, .ringBuilt:
+                .answered, .begin, .stop, .stopByHandoff, .startAgain, .reload, .settings, .paused, .log, .suspect,
+                .ringBuilt:
                 break
             }
         }
@@ -224,6 +227,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             doctorChecks.append(reply)
             tell { $0.runDoctorCheck(&$1) }
         case .stopByHandoff: plane.setStopAction(.handOff)
+        case .startAgain(let reason): startAgain(reason)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { tell { $0.clientsPaused(&$1) } }
         case .restart(let keepsStore, let mayLoseItems, let reply):
             let obstacle = plane.restartObstacle(keepsStore: keepsStore, mayLoseItems: mayLoseItems)
@@ -293,13 +297,14 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
 
     private func carryOut(_ effect: ControlEffect) {
         switch effect {
-        case .datagram(let bytes, let endpoint): gossip.send(datagram: bytes, to: endpoint)
-        case .stream(let bytes, let endpoint): gossip.stream(bytes, to: endpoint)
+        case .datagram(let bytes, let endpoint):
+            if mayGossip(to: endpoint) { gossip.send(datagram: bytes, to: endpoint) }
+        case .stream(let bytes, let endpoint): if mayGossip(to: endpoint) { gossip.stream(bytes, to: endpoint) }
         case .resolve(let seed):
             if !resolver.resolve(seed) {
                 tell { $0.resolved(seed, to: [], &$1) }
             }
-        case .pull(let endpoint): gossip.pull(from: endpoint)
+        case .pull(let endpoint): if mayGossip(to: endpoint) { gossip.pull(from: endpoint) }
         case .publish(let topology):
             let members = max(1, topology.peers.count)
             if Swift.exchange(&descriptors.members, with: members) != members { budgetDescriptors() }
@@ -376,6 +381,10 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     }
 
     // MARK: - Gossip
+
+    private func mayGossip(to endpoint: Endpoint) -> Bool {
+        addressGuard?.allows(endpoint, isJoined: plane.cluster.isJoined) ?? true
+    }
 
     func receive(datagram: UnsafeRawBufferPointer, from source: Endpoint, isStreamed: Bool, ageNanoseconds: UInt64) {
         tell {

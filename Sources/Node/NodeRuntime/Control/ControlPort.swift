@@ -55,6 +55,8 @@ final class ControlPort: Sendable {
         case doctorCheck(reply: @Sendable (DoctorCheck?) -> Void)
         /// The next stop hands off, whatever the settings say.
         case stopByHandoff
+        /// See `NodeEnd.startsAgain`.
+        case startAgain(String)
         /// A worker has no request in flight in the pause with that number.
         case paused(number: Int)
         /// Begins a hot restart; the reply says why not.
