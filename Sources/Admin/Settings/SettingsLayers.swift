@@ -45,6 +45,8 @@ package struct NodeFlags: Codable, Hashable, Sendable {
     package var memcachedFile: String?
     package var memcachedArguments: [String] = []
     package var values: [FlagValue] = []
+    /// Replaces the host's name in the defaults, so that a hot restart keeps them after the host was renamed.
+    package var hostName: String?
     package var isGateway = false
 
     package init() {}
@@ -78,6 +80,7 @@ package struct SettingsLayers: Sendable {
         file = try given.file.map { try SettingsFile(name: $0, text: readFile($0)) }
         memcachedFile = try given.memcachedFile.map { ($0, try readFile($0)) }
         (flags, memcachedArguments, isGateway) = (given.values, given.memcachedArguments, given.isGateway)
+        if let name = given.hostName { host.name = name }
     }
 
     /// With quotes or whitespace removed, these would name another directory, socket, cluster or zone than they did for a
@@ -224,7 +227,7 @@ package struct ResolvedSettings: Sendable {
         var flags = NodeFlags()
         (flags.file, flags.memcachedFile) = (layers.file?.name, layers.memcachedFile?.name)
         (flags.values, flags.memcachedArguments) = (layers.flags, layers.memcachedArguments)
-        flags.isGateway = layers.isGateway
+        (flags.isGateway, flags.hostName) = (layers.isGateway, layers.host.name)
         return flags
     }
 
@@ -242,6 +245,15 @@ package struct ResolvedSettings: Sendable {
     package func resolved(on host: HostFacts) throws(SettingsError) -> ResolvedSettings {
         var layers = layers
         layers.host = host
+        layers.host.name = self.layers.host.name
+        return try layers.resolve()
+    }
+
+    /// The same layers for a running process. If no setting gives its name, that was the host's at its start.
+    package func keeping(name: String) throws(SettingsError) -> ResolvedSettings {
+        guard origins["name"] == nil, name != layers.host.name else { return self }
+        var layers = layers
+        layers.host.name = name
         return try layers.resolve()
     }
 

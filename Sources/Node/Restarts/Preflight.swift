@@ -31,6 +31,8 @@ package struct Preflight: Sendable {
         var memoryBytes: Int?
         /// `LiveSettings.isIsolated`. Nil up to release 0.6.
         var isIsolated: Bool?
+        /// The process's name. Nil up to release 0.6, where `fixed` has that of a node.
+        var name: String?
     }
 
     struct Reply: Codable {
@@ -56,13 +58,14 @@ package struct Preflight: Sendable {
     private let fixed: [String: String]
     private let adminAddresses: [String]
     private let memoryBytes: Int
+    private let name: String
 
     /// - Parameter plan: what the running process started with.
     package init(image: ProcessImage, plan: StartPlan, listeners: Listeners) {
         (program, self.listeners) = (image.program, listeners)
         fixed = Self.fixedSettings(of: plan)
         adminAddresses = plan.adminAddresses
-        memoryBytes = plan.settings.memoryBytes
+        (memoryBytes, name) = (plan.settings.memoryBytes, plan.settings.name)
     }
 
     /// With these, the next process would be another node, or could not reach the cluster at once.
@@ -96,7 +99,8 @@ package struct Preflight: Sendable {
             fixed: fixed.filter { !mayChangeAddress || $0.key != Self.addressKey },
             diskFile: memory?.disk.flatMap { DiskFile.identity(of: $0.file.descriptor) },
             memoryBytes: memory == nil ? nil : memoryBytes,
-            isIsolated: isIsolated
+            isIsolated: isIsolated,
+            name: name
         )
         let others = request.sockets.count + Self.otherDescriptorCount + (memory?.disk == nil ? 0 : 1)
         try Self.requireRoom(for: connections, beside: others)
@@ -169,7 +173,8 @@ package struct Preflight: Sendable {
         else {
             throw CommandError(.usage, "it cannot take over from the running program; stop and start the node instead")
         }
-        let reply = try Self.reply(to: request, DefaultPorts(keeping: given, running: request.sockets).resolved)
+        let named = try given.keeping(name: request.name ?? request.fixed["name"] ?? given.settings.name)
+        let reply = try Self.reply(to: request, DefaultPorts(keeping: named, running: request.sockets).resolved)
         guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
         print(replyPrefix + String(decoding: encoded, as: UTF8.self))
     }
