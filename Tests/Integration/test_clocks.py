@@ -7,7 +7,7 @@ import time
 
 import recipes
 import support
-from harness.nodes import Cluster, Node
+from harness.nodes import Cluster, Node, poll
 from recipes import KEYS, YEAR, ClockCluster, RecipeTest, running
 from support import NetworkTest
 
@@ -85,6 +85,26 @@ class ClockTest(RecipeTest):
     @support.long
     def test_expiry_is_unchanged_by_a_clock_that_is_an_hour_behind_for_a_second(self) -> None:
         self.jump(-HOUR, "clock an hour behind")
+
+    @support.long
+    def test_a_wrong_cluster_time_is_reported_until_the_advised_restart(self) -> None:
+        cluster = self.cluster(start=False)
+        for clock in cluster.clocks.values():
+            clock.offset = 2 * HOUR
+        cluster.start_all()
+        cluster.wait_ready()
+        cluster.wait_settled()
+        for clock in cluster.clocks.values():
+            clock.offset = 0
+
+        def is_reported(command: str) -> bool:
+            return "the cluster time is" in cluster.run(command, via="n1").stdout
+
+        poll("the warning", time.monotonic() + 30, lambda: is_reported("status"))
+        self.assertTrue(is_reported("doctor"))
+        restart = cluster.run("restart", "--all", via="n1")
+        self.assertEqual(restart.returncode, 0, restart.stderr)
+        poll("the correction", time.monotonic() + 30, lambda: not is_reported("status"))
 
     def start_with_offset(self, seconds: int, fault: str) -> None:
         cluster = self.cluster()

@@ -61,6 +61,8 @@ package struct ClusterClock: Sendable {
     private static let lagMilliseconds: Int64 = 250
     /// An own time that is this close to the cluster time is taken to be correct.
     private static let agreementMilliseconds: Int64 = 1000
+    /// A larger difference between the cluster time and a wall clock is reported.
+    private static let wallToleranceMilliseconds: Int64 = 2000
     private static let sampleMilliseconds: UInt64 = 1000
     /// How long every stamp must show that this node is ahead.
     package static let confirmationMilliseconds: UInt64 = 2000
@@ -97,6 +99,12 @@ package struct ClusterClock: Sendable {
 
     /// The cluster time at the last reading.
     package var now: Now { setting.now(at: wall.instant) }
+
+    /// By how much the cluster time is ahead of the wall clock; 0 if the difference is small, or the node has not served.
+    var wallLeadMilliseconds: Int64 {
+        let lead = setting.origin - wall.origin
+        return hasServed && abs(lead) > Self.wallToleranceMilliseconds ? lead : 0
+    }
 
     /// What this node sends with pings and pongs.
     package var stamp: ClockStamp {

@@ -34,6 +34,8 @@ package struct NodeDiagnostics: Hashable, Sendable {
     package var problems: RequestProblems = []
     /// Its limit on open files is below what its clients and the members may need.
     package var isShortOfDescriptors = false
+    /// The sign of the cluster time's lead over its wall clock; 0 if they agree.
+    package var clockLeadSign: Int8 = 0
 
     package init() {}
 
@@ -41,7 +43,8 @@ package struct NodeDiagnostics: Hashable, Sendable {
         for digest in digests + [followedDigest] { buffer.appendInteger(digest) }
         buffer.appendInteger(savedSliceWaitSeconds)
         let flags: [UInt8] = [hasGatewayTimeouts ? 1 : 0, problems.rawValue, isShortOfDescriptors ? 4 : 0]
-        buffer.append(flags.reduce(0, |))
+        let clock: UInt8 = clockLeadSign > 0 ? 32 : clockLeadSign < 0 ? 64 : 0
+        buffer.append(flags.reduce(clock, |))
     }
 
     init(_ fields: inout ByteReader) throws(MalformedBytes) {
@@ -50,6 +53,7 @@ package struct NodeDiagnostics: Hashable, Sendable {
         savedSliceWaitSeconds = try fields.integer()
         let flags = try fields.integer(UInt8.self)
         (hasGatewayTimeouts, isShortOfDescriptors) = (flags & 1 != 0, flags & 4 != 0)
+        clockLeadSign = flags & 32 != 0 ? 1 : flags & 64 != 0 ? -1 : 0
         problems = RequestProblems(rawValue: flags).intersection(.all)
     }
 }

@@ -120,6 +120,7 @@ extension DoctorCheck {
             }
         }
         found += pathFindings + latencyFindings
+        if let text = condition?.clockWarning { found.append(DoctorFinding(check: .clock, member: nil, text: text)) }
         for member in condition?.members ?? [] where member.isLiving && member.hasDiskFailed {
             let text = """
                 \(member.name) cannot write the cluster log and does not vote: repair the disk or free space; no \

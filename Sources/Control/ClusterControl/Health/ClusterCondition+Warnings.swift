@@ -15,7 +15,9 @@ extension ClusterCondition {
     package var differingMembers: [Member] { members.filter { $0.isLiving && !$0.differingGroups.isEmpty } }
 
     /// `doctor` has findings for these instead.
-    package var impairmentWarnings: [String] { impairments.map(\.warning) + (slowMembers.map { [$0.warning] } ?? []) }
+    package var impairmentWarnings: [String] {
+        impairments.map(\.warning) + [slowMembers?.warning, clockWarning].compactMap(\.self)
+    }
 
     package var differenceWarnings: [String] {
         func names(where isOfKind: (CommonSettings.Group) -> Bool) -> String? {

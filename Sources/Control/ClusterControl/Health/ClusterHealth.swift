@@ -69,6 +69,8 @@ package struct ClusterCondition: Hashable, Sendable {
         /// A gateway has recently reported timeouts to it.
         package var hasGatewayTimeouts = false
         var problems: RequestProblems = []
+        /// See `NodeDiagnostics.clockLeadSign`.
+        var clockLeadSign: Int8 = 0
         /// The member's limit on open files is below what its clients and the members may need.
         package var isShortOfDescriptors = false
         /// The files and settings in which the member differs from this node.
@@ -125,6 +127,8 @@ package struct ClusterCondition: Hashable, Sendable {
     var slowMembers: SlowMembers?
     /// This node's own recent pauses in words, if there were several.
     var starvation: String?
+    /// See `ClusterClock.wallLeadMilliseconds`.
+    var clockLeadMilliseconds: Int64 = 0
     /// What the coming re-replication of absent members will evict.
     var evictionWarning: String?
     /// `henge form` would be accepted.

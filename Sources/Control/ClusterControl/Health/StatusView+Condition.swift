@@ -40,6 +40,7 @@ extension StatusView {
             member.differingGroups = differingGroups(index, record, cluster)
             member.hasGatewayTimeouts = peer.report.diagnostics?.hasGatewayTimeouts ?? false
             member.problems = peer.report.diagnostics?.problems ?? []
+            member.clockLeadSign = peer.report.diagnostics?.clockLeadSign ?? 0
             member.isShortOfDescriptors = peer.report.diagnostics?.isShortOfDescriptors ?? false
             member.diskTier = peer.report.diskTier
             member.capacity = ClusterCondition.Capacity(
@@ -79,6 +80,7 @@ extension StatusView {
         condition.failsRequests =
             gaveUpAt.map { now.instant.milliseconds(since: $0) < Self.failureMilliseconds } ?? false
         condition.replicas = cluster.replicas
+        condition.clockLeadMilliseconds = cluster.clock.wallLeadMilliseconds
         condition.impairments = health.impairments(cluster, now: now.instant)
         condition.slowMembers = SlowMembers(cluster.membership, impairments: condition.impairments)
         condition.starvation = pauses.starvation(now: now.instant)

@@ -73,6 +73,7 @@ struct NodeReporter: Sendable {
         diagnostics.hasGatewayTimeouts =
             gatewayTimeoutsAt.map { now.milliseconds(since: $0) < Self.gatewayTimeoutMilliseconds } ?? false
         diagnostics.problems = problems
+        diagnostics.clockLeadSign = Int8(cluster.clock.wallLeadMilliseconds.signum())
         diagnostics.isShortOfDescriptors = isShortOfDescriptors
         return diagnostics
     }
