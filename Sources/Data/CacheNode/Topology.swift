@@ -104,6 +104,8 @@ package final class Topology: Sendable {
     package let failoverMillisecondsMax: UInt64
     /// The memory and disk of all members, divided by `ownerCount`; 0 if it is unknown.
     package let capacityBytes: UInt64
+    /// The id in the cluster log, by which a gateway recognizes a cluster whose nodes were all replaced.
+    package let clusterID: UInt64?
     /// The cluster's settings.
     package let cacheAside: CacheAsideSettings
     /// The cluster's setting. It is empty at a gateway while cache-aside is off.
@@ -128,6 +130,7 @@ package final class Topology: Sendable {
         seesQuorum: Bool = true,
         failoverMillisecondsMax: UInt64? = nil,
         capacityBytes: UInt64 = 0,
+        clusterID: UInt64? = nil,
         cacheAside: CacheAsideSettings = CacheAsideSettings(),
         sessions: SessionPrefixes = .empty
     ) {
@@ -148,6 +151,7 @@ package final class Topology: Sendable {
         self.isCutOff = isCutOff
         self.lacksQuorum = lacksQuorum
         self.seesQuorum = seesQuorum
+        self.clusterID = clusterID
         self.failoverMillisecondsMax = failoverMillisecondsMax ?? Self.unknownFailoverMilliseconds
         self.capacityBytes = capacityBytes
         self.cacheAside = cacheAside

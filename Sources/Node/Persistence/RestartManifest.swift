@@ -16,7 +16,7 @@ package struct RestartManifest: Sendable {
     private enum Tag: UInt8 {
         case node = 1
         case socket, lock, store, routes, connection, tasks, flags, nodes, seed, diskFile, eventLoop
-        case keptDelete, droppedDelete, nodeID, misses
+        case keptDelete, droppedDelete, nodeID, misses, clusterID
     }
 
     /// The store's memory and its checkpoint.
@@ -105,6 +105,7 @@ package struct RestartManifest: Sendable {
         field(.tasks) { $0.appendBlock { $0.append(tasks) } }
         for node in knownNodes.addresses { field(.nodes) { $0.appendShortText(node.description) } }
         for id in knownNodes.ids { field(.nodeID) { $0.append(id) } }
+        if let id = knownNodes.clusterID { field(.clusterID) { $0.appendInteger(id) } }
         for seed in knownNodes.seeds { field(.seed) { $0.appendBlock { $0.append(seed) } } }
         if let flags {
             field(.flags) {
@@ -162,6 +163,7 @@ package struct RestartManifest: Sendable {
             case .connection: connections.append((try descriptor(), Array(try field.bytes(field.remaining))))
             case .nodes: if let node = Endpoint(try field.shortText()) { knownNodes.addresses.append(node) }
             case .nodeID: knownNodes.ids.append(try field.nodeID())
+            case .clusterID: knownNodes.clusterID = try field.integer(UInt64.self)
             case .seed: knownNodes.seeds.append(try field.text())
             case .keptDelete: deletes.deletes.append(try KeptDelete(&field))
             case .droppedDelete: deletes.droppedAt = Instant(nanoseconds: try field.integer())

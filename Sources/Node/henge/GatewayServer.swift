@@ -72,17 +72,20 @@ enum GatewayServer {
         Node.prepareProcess(for: live, status.log)
         let kept = predecessor.connections(for: configuration, logger: logger)
         let deletesFile = KeptDeletesFile(in: settings.dataDirectory, logger: logger)
+        let nodesFile = KnownNodesFile(in: settings.dataDirectory, clusterName: settings.clusterName, logger: logger)
         let gateway = try Server.starting { () throws(SystemError) in
             try Gateway(
                 configuration,
                 clients: listeners,
                 kept: kept,
-                previous: manifest?.knownNodes ?? KnownNodes(),
+                previous: manifest.flatMap { $0.knownNodes.addresses.isEmpty ? nil : $0.knownNodes }
+                    ?? nodesFile.load(),
                 deletes: manifest?.deletes ?? deletesFile.load(),
                 observer: status
             )
         }
         let deletesWatch = Task { await deletesFile.removeWhenCarriedOut(gateway.shared.keptDeletes) }
+        let nodesWatch = Task { await nodesFile.follow(gateway.knownNodes) }
         let restarts = OwnRestarts(
             gateway,
             name: settings.name,
@@ -125,6 +128,8 @@ enum GatewayServer {
         }
         deletesWatch.cancel()
         await deletesWatch.value
+        nodesWatch.cancel()
+        await nodesWatch.value
         deletesFile.save(gateway.shared.keptDeletes)
         watchdog.cancel()
         for admin in admins { await admin.stop() }

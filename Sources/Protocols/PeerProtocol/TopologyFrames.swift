@@ -79,6 +79,8 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var failoverMillisecondsMax: UInt32?
     /// See `Topology.capacityBytes`. It travels after `failoverMillisecondsMax`.
     package var capacityBytes: UInt64 = 0
+    /// See `Topology.clusterID`. It travels after `capacityBytes`.
+    package var clusterID: UInt64?
     /// The slices that have changed, in order.
     package var routes: [Route] = []
     /// The desired owners of those slices, `ownerCount` for each; none if they have not changed.
@@ -101,7 +103,8 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.append(width > 0 ? 1 : 0)
         if let failoverMillisecondsMax {
             buffer.appendInteger(failoverMillisecondsMax)
-            if capacityBytes > 0 { buffer.appendInteger(capacityBytes) }
+            if capacityBytes > 0 || clusterID != nil { buffer.appendInteger(capacityBytes) }
+            if let clusterID { buffer.appendInteger(clusterID) }
         }
         Frame.endFields(start, in: &buffer)
         for node in nodes {
@@ -159,6 +162,7 @@ package struct TopologyUpdate: Hashable, Sendable {
         let width = try fields.integer(UInt8.self) == 0 ? 0 : ownerCount
         if fields.remaining >= 4 { failoverMillisecondsMax = try fields.integer() }
         if fields.remaining >= 8 { capacityBytes = try fields.integer() }
+        if fields.remaining >= 8 { clusterID = try fields.integer(UInt64.self) }
         while reader.remaining > 0 {
             let slice = (routes.last.map { $0.slice + 1 } ?? 0) + Int(try reader.varint())
             guard slice < Slice.count else { throw MalformedBytes() }

@@ -59,6 +59,7 @@ import Testing
         var update = TopologyUpdate()
         guard sender.behavior == .serving else { return update }
         update.version = 1
+        update.clusterID = sender.cluster.utf8.first.map(UInt64.init)
         for (port, node) in nodes.sorted(by: { $0.key < $1.key }) where node.cluster == sender.cluster {
             let nodeGeneration = NodeGeneration(node: NodeID(high: 0, low: node.id), generation: 1)
             let (number, address) = (PeerNumber(UInt32(port)), Self.address(port))
@@ -176,6 +177,41 @@ import Testing
             if !hasIDs { run(milliseconds: 1000) }
             #expect(followed == "a", "seed \(seed)")
         }
+    }
+
+    /// Starts as after a kill of the present follower.
+    private func resume(seeds: [UInt16], seed: UInt64, saved: KnownNodes) {
+        var saved = saved
+        (saved.isSaved, saved.seeds) = (true, [])
+        follower = TopologyFollower(
+            nodeGeneration: NodeGeneration(node: NodeID(high: 1, low: 1), generation: 1),
+            name: "g",
+            zone: "",
+            seeds: seeds.map { HostAndPort(host: "seed", port: $0) },
+            previous: saved,
+            now: now,
+            randomSeed: seed
+        )
+        (reports, resolving, isAsked) = ([], [], false)
+        run(milliseconds: 3000)
+    }
+
+    @Test(arguments: [([7, 8, 9], "a"), ([3, 8, 9], "a"), ([3, 4, 9], "b")] as [([UInt16], String)])
+    func `after a kill, the saved cluster yields only to most of the seeds`(seeds: [UInt16], cluster: String) {
+        start(seeds: [1])
+        let saved = follower.knownNodes
+        for seed in 1...8 as ClosedRange<UInt64> {
+            resume(seeds: seeds, seed: seed, saved: saved)
+            #expect(followed == cluster && follower.condition == .following, "seed \(seed)")
+        }
+    }
+
+    @Test func `a cluster whose nodes were all replaced is recognized by its id`() {
+        start(seeds: [1])
+        let saved = follower.knownNodes
+        nodes = [7: Node(id: 7, cluster: "a")]
+        resume(seeds: [7, 8, 9], seed: 1, saved: saved)
+        #expect(followed == "a" && reports.isEmpty)
     }
 
     @Test func `remembered nodes come before the seeds`() {

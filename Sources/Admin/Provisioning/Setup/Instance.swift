@@ -76,7 +76,7 @@ struct Instance {
         for (key, name) in given.files {
             if let file = SetupBundle.File(rawValue: name) { set(key, path(of: file)) }
         }
-        if !isPackaged, application == nil { set("data-dir", "\(directory)/data") }
+        if !isPackaged { set("data-dir", "\(directory)/\(application == nil ? "data" : name + ".data")") }
         if !isPackaged, application != nil { set("admin.socket", "\(directory)/\(name).sock") }
         socket?.add(to: &settings, given: given)
         guard let node else { return settings.text }

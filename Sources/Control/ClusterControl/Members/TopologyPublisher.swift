@@ -35,6 +35,7 @@ struct TopologyPublisher: Sendable {
     private var diskBytes = 0
     /// The memory and disk of all members, as of `peersRevision`.
     private var storageBytes: UInt64 = 0
+    private var clusterID: UInt64?
 
     init(
         own: PeerNumber,
@@ -170,6 +171,7 @@ struct TopologyPublisher: Sendable {
         )
         note(diskBytes: cluster.peers.diskTier?.sizeBytes ?? 0)
         guard nextDeadline <= call.now.instant else { return }
+        clusterID = cluster.log.table.clusterID
         let before = (self.topology.cacheAside, self.topology.sessions)
         let settings = cluster.profiles.settings
         // After a hot restart, the inherited settings hold until the log has caught up.
@@ -234,6 +236,7 @@ struct TopologyPublisher: Sendable {
             seesQuorum: seesQuorum,
             failoverMillisecondsMax: failoverMillisecondsMax,
             capacityBytes: storageBytes / UInt64(max(1, ring.ownerCount)),
+            clusterID: clusterID,
             cacheAside: cacheAside,
             sessions: sessions
         )

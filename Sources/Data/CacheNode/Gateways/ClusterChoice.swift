@@ -5,7 +5,10 @@ import PeerProtocol
 ///
 /// Gateways on different clusters would serve each other stale values, and one seed can be outdated. A gateway therefore begins
 /// with the cluster to which most of its seeds lead, or most of those that respond. It follows another cluster only when no node
-/// of its own responds and most of all seeds lead there. It recognizes its cluster by the ids of the nodes: addresses are reused.
+/// of its own responds and most of all seeds lead there. It recognizes its cluster by its id or those of the nodes: addresses are reused.
+///
+/// After a stop or a kill, it asks the seeds first, so that it joins a cluster to which most of them lead, as a new gateway
+/// would. Otherwise it returns to the cluster that it has saved, even if no seed is left.
 struct ClusterChoice {
     /// What to do about an update from an unknown node.
     enum Decision: Equatable {
@@ -27,6 +30,9 @@ struct ClusterChoice {
     /// Their ids. Empty until the first update if the previous process passed none.
     private(set) var ids: [NodeID]
     private(set) var hasUpdate = false
+    private(set) var clusterID: UInt64?
+    /// The nodes are saved ones, and none has sent an update yet.
+    private var isResuming: Bool
     /// The unknown nodes that have responded since the last update, and when each first did. Never iterated.
     private var strangers: [Endpoint: (node: NodeID, since: Instant)] = [:]
     private var hasIgnoredCluster = false
@@ -37,10 +43,15 @@ struct ClusterChoice {
         let hasNewSeeds = !previous.seeds.isEmpty && Set(previous.seeds) != Set(seeds)
         addresses = hasNewSeeds && rules.newSeedsResetGateways ? [] : previous.addresses
         ids = addresses.isEmpty || !rules.gatewaysSwitchBySeeds ? [] : previous.ids
+        clusterID = ids.isEmpty ? nil : previous.clusterID
+        isResuming = previous.isSaved && !addresses.isEmpty
     }
 
     /// Whether no cluster has been chosen.
     var isOpen: Bool { addresses.isEmpty }
+
+    /// Whether the next update is the first since a cold start, before which the seeds are asked.
+    var startsAtSeeds: Bool { isOpen || isResuming }
 
     /// False if only the node's update can tell.
     func isMember(_ node: NodeID, at address: Endpoint) -> Bool {
@@ -58,6 +69,7 @@ struct ClusterChoice {
 
     /// Without ids, most of the nodes must be at remembered addresses.
     private func isOwn(_ update: TopologyUpdate) -> Bool {
+        if let clusterID, update.clusterID == clusterID { return true }
         guard ids.isEmpty else { return update.nodes.contains { ids.contains($0.nodeGeneration.node) } }
         return 2 * update.nodes.count { addresses.contains($0.cluster) } > max(addresses.count, update.nodes.count)
     }
@@ -67,6 +79,7 @@ struct ClusterChoice {
         var members = addresses.shuffled(using: &random)
         if let failed, let index = members.firstIndex(of: failed) { members.swapAt(index, members.count - 1) }
         let others = seeds.filter { !members.contains($0) }.shuffled(using: &random)
+        if isResuming { return seeds.shuffled(using: &random) + members.filter { !seeds.contains($0) } }
         // The first choice need not wait for the silent seeds a second time.
         return isOpen
             ? others.filter { strangers[$0] != nil } + others.filter { strangers[$0] == nil } : members + others
@@ -89,7 +102,7 @@ struct ClusterChoice {
     ) -> Decision {
         if isOwn(update) { return .follow }
         let heardAt = strangers[address]?.since ?? .distantFuture
-        let (voters, total) = seeds.voters(like: address, since: isOpen ? Instant(nanoseconds: 0) : heardAt)
+        let (voters, total) = seeds.voters(like: address, since: startsAtSeeds ? Instant(nanoseconds: 0) : heardAt)
         // A seed leads to the update's cluster if one of its nodes has responded there, or is listed with that address.
         let votes = voters.count { seed in
             update.nodes.contains { node in
@@ -105,7 +118,7 @@ struct ClusterChoice {
             if hasMost || (heardAt < roundBeganAt && votes > against) { return .follow }
             return heardAt < roundBeganAt ? .ignore(isFirst: !exchange(&hasIgnoredCluster, with: true)) : .undecided
         }
-        guard isClusterGone || !rules.gatewaysKeepCluster, hasMost || !rules.gatewaysSwitchBySeeds else {
+        guard isClusterGone || isResuming || !rules.gatewaysKeepCluster, hasMost || !rules.gatewaysSwitchBySeeds else {
             return .ignore(isFirst: !exchange(&hasIgnoredCluster, with: true))
         }
         hasIgnoredCluster = false
@@ -114,6 +127,6 @@ struct ClusterChoice {
 
     mutating func adopt(_ update: TopologyUpdate) {
         (addresses, ids) = (update.nodes.map(\.cluster), update.nodes.map(\.nodeGeneration.node))
-        (hasUpdate, strangers) = (true, [:])
+        (hasUpdate, isResuming, strangers, clusterID) = (true, false, [:], update.clusterID)
     }
 }

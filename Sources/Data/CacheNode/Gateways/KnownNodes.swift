@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// What a gateway's hot restart passes on about its cluster.
+/// What a gateway knows about its cluster, for its next process.
 package struct KnownNodes: Hashable, Sendable {
     /// The cluster addresses of the nodes.
     package var addresses: [Endpoint]
@@ -8,6 +8,10 @@ package struct KnownNodes: Hashable, Sendable {
     package var seeds: [String]
     /// The ids of the nodes.
     package var ids: [NodeID]
+    /// Nil if the nodes are of release 0.6.
+    package var clusterID: UInt64?
+    /// Whether it comes from the data directory, and not from a hot restart.
+    package var isSaved = false
 
     package init(addresses: [Endpoint] = [], seeds: [String] = [], ids: [NodeID] = []) {
         (self.addresses, self.seeds, self.ids) = (addresses, seeds, ids)

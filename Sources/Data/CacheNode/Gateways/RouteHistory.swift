@@ -43,6 +43,7 @@ struct RouteHistory: Sendable {
         (update.nodes, update.cacheAside, update.sessions) = (nodes, topology.cacheAside, topology.sessions)
         update.failoverMillisecondsMax = UInt32(clamping: topology.failoverMillisecondsMax)
         update.capacityBytes = topology.capacityBytes
+        update.clusterID = topology.clusterID
         let width = ownersChangedIn > known ? topology.ownerCount : 0
         for block in blocksChangedIn.indices where blocksChangedIn[block] > known {
             for slice in (block * Self.blockSize)..<((block + 1) * Self.blockSize) where changedIn[slice] > known {

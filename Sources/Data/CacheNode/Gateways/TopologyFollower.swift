@@ -100,7 +100,9 @@ package struct TopologyFollower {
 
     /// For the next process.
     package var knownNodes: KnownNodes {
-        KnownNodes(addresses: cluster.addresses, seeds: seeds.names.map(\.description), ids: cluster.ids)
+        var known = KnownNodes(addresses: cluster.addresses, seeds: seeds.names.map(\.description), ids: cluster.ids)
+        known.clusterID = cluster.clusterID
+        return known
     }
 
     package var nextDeadline: Instant {
@@ -152,7 +154,7 @@ package struct TopologyFollower {
 
     package mutating func receive(_ update: TopologyUpdate, now: Instant, effects: inout [Effect]) {
         guard case .asking(let known, _) = state else { return }
-        let isFirstChoice = cluster.isOpen
+        let isFirstChoice = cluster.startsAtSeeds
         guard update.version != 0, isCallingMember || admit(update, now, &effects) else {
             if isCallingMember || (cluster.isOpen && update.version == 0) {
                 heardAt = now
@@ -204,7 +206,7 @@ package struct TopologyFollower {
         for seed in seeds.takeDue(at: now) { effects.append(.resolve(seed)) }
         let resolvedBy = startedAt.advanced(byMilliseconds: Self.responseMilliseconds)
         // The choice of a cluster must not depend on which name is resolved first.
-        guard !cluster.isOpen || seeds.hasAllResults || resolvedBy <= now else {
+        guard !cluster.startsAtSeeds || seeds.hasAllResults || resolvedBy <= now else {
             state = .idle(until: resolvedBy)
             return
         }

@@ -29,6 +29,7 @@ package final class Gateway: Restartable {
     /// What the control thread has last decided, for other threads.
     final class Progress: Sendable {
         let state = Mutex<(isStarting: Bool, restartObstacle: String?)>((true, nil))
+        let knownNodes = AsyncStream.makeStream(of: KnownNodes.self, bufferingPolicy: .bufferingNewest(1))
     }
 
     package let shared: SharedState
@@ -114,6 +115,9 @@ package final class Gateway: Restartable {
 
     /// Returns when the gateway has ended. Call it once.
     package func ended() async -> End { await ends.first { _ in true } ?? .stopped }
+
+    /// The nodes of the cluster, whenever they have changed. Read it once.
+    package var knownNodes: AsyncStream<KnownNodes> { progress.knownNodes.stream }
 
     /// Applies reloaded settings.
     package func adopt(_ settings: LiveSettings) {

@@ -21,6 +21,7 @@ final class GatewayLoop {
     private var call: TopologyCall?
     private lazy var reporter = GatewayReporter(shared: shared)
     private var lastFailure = ""
+    private var reportedNodes = KnownNodes()
     private var stopDelayMilliseconds: UInt64
     private var lifecycle: GatewayLifecycle
     private var actions: [GatewayLifecycle.Action] = []
@@ -152,11 +153,17 @@ final class GatewayLoop {
         case .update(let update):
             lastFailure = ""
             follower.receive(update, now: now, effects: &effects)
+            if !update.nodes.isEmpty, follower.condition == .following { reportNodes() }
         case .watched(let tenants): reporter.watch(tenants, now: now)
         case .failed(let cause):
             lastFailure = cause
             follower.disconnected(now: now, effects: &effects)
         }
+    }
+
+    private func reportNodes() {
+        let known = follower.knownNodes
+        if exchange(&reportedNodes, with: known) != known { progress.knownNodes.continuation.yield(known) }
     }
 
     // MARK: - The life cycle
