@@ -136,6 +136,15 @@ class TLSTest(Users):
             lambda: self.metric(cluster, "henge_tls_handshakes_failed_total") == before + 1,
         )
 
+    def test_tls_discovery_has_a_host_that_the_certificate_covers(self) -> None:
+        for covered, host in (("127.0.0.1", "127.0.0.1"), ("192.0.2.1,DNS:n1.shop.test", "n1.shop.test")):
+            self.authority.sign("henge", into="server.pem", address=covered)
+            _, (address,) = self.secured(1)
+            with SecuredTalk(address, self.context()).socket as connection, connection.makefile("rb") as replies:
+                connection.sendall(b"config get cluster\r\n")
+                entries = [replies.readline() for _ in range(3)][-1].decode().split()
+            self.assertEqual(entries, [f"{host}|127.0.0.1|{address[1]}"])
+
     def test_tls_certificates_of_clients_are_looked_at(self) -> None:
         foreign = Authority(self.directory, "foreign").sign("shop")
         cluster, (address,) = self.secured(1, "--tls-client-ca", str(self.authority.certificate))

@@ -137,6 +137,7 @@ enum BinaryCorpus {
         Example(packet(0x20), "mechanisms"),
         Example(packet(0x21, key: "PLAIN", value: "\u{0}user\u{0}pass"), "authenticate PLAIN <\\00user\\00pass>"),
         Example(packet(0x22, key: "PLAIN", value: "x"), "authenticate PLAIN <x>"),
+        Example(packet(0x60, key: "cluster"), "configuration as cluster"),
         // The caller closes after quit.
         Example(packet(0x07), "quit"),
         Example(packet(0x17), "quit quiet"),
@@ -151,7 +152,7 @@ enum BinaryCorpus {
     static let skipped: [[UInt8]] = [
         packet(0x1b, extras: [0, 0, 0, 1]),
         packet(0x30, key: "a", extras: [1], value: "xyz"),
-        packet(0x60, key: "cluster"),
+        packet(0x64, key: "cluster"),
         packet(0xff, value: String(repeating: "v", count: 2000)),
     ]
 

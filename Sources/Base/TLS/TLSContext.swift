@@ -113,6 +113,31 @@ package final class TLSContext: @unchecked Sendable {
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nil)
     }
 
+    /// The DNS names, wildcards and IP addresses that a server's certificate covers.
+    package var subjects: [String] {
+        guard let certificate = SSL_CTX_get0_certificate(context),
+            let list = X509_get_ext_d2i(certificate, NID_subject_alt_name, nil, nil).map(OpaquePointer.init)
+        else { return [] }
+        defer { GENERAL_NAMES_free(list) }
+        return (0..<OPENSSL_sk_num(list)).compactMap { index in
+            var kind: Int32 = 0
+            let name = OPENSSL_sk_value(list, index)?.assumingMemoryBound(to: GENERAL_NAME.self)
+            guard let value = GENERAL_NAME_get0_value(name, &kind), kind == GEN_DNS || kind == GEN_IPADD else {
+                return nil
+            }
+            let string = value.assumingMemoryBound(to: ASN1_STRING.self)
+            let bytes = UnsafeBufferPointer(
+                start: ASN1_STRING_get0_data(string),
+                count: Int(ASN1_STRING_length(string))
+            )
+            if kind == GEN_DNS { return String(decoding: bytes, as: UTF8.self) }
+            guard bytes.count == 4 || bytes.count == 16 else { return nil }
+            var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+            inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes.baseAddress, &text, socklen_t(INET6_ADDRSTRLEN))
+            return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
+        }
+    }
+
     deinit { SSL_CTX_free(context) }
 
     /// Every use of OpenSSL starts here.

@@ -40,6 +40,8 @@ package final class Topology: Sendable {
         package var endpoints: [Endpoint] = []
         /// Where they connect by TLS.
         package var secured: [Endpoint] = []
+        /// The name of the member at each of those. Looked up only.
+        package var names: [Endpoint: String] = [:]
         /// When the list last changed, in Unix seconds. Each further change within a second counts as a second.
         package var changedAt: UInt32 = 0
         /// From this second on, it is the list's version in place of `changedAt`.

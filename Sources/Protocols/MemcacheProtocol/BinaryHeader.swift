@@ -112,6 +112,8 @@ public enum BinaryOpcode: UInt8, Sendable, CaseIterable {
     case authenticateFurther = 0x22
     case getAndTouchWithKey = 0x23
     case getAndTouchWithKeyQuietly = 0x24
+    /// ElastiCache's auto-discovery.
+    case getConfiguration = 0x60
 
     /// Whether the answer has the key, also that of a miss.
     @inlinable

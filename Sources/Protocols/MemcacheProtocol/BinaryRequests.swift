@@ -50,8 +50,21 @@ enum BinaryRequests {
         }
         let whole = BinaryHeader.byteCount &+ bodyLength
         if bytes.count < whole { return framing.wait(for: whole) }
+        if command == .configuration {
+            guard hasKey("cluster", request, bytes) else { return refuse(.unknownCommand, header, &framing) }
+        } else if keyLength == ProtocolLimits.configurationKey.utf8CodeUnitCount, command == .get,
+            hasKey(ProtocolLimits.configurationKey, request, bytes)
+        {
+            // The older form of auto-discovery.
+            request.command = .configuration
+        }
         readExtras(bytes, header, &request)
         return .accepted(consumed: whole)
+    }
+
+    private static func hasKey(_ key: StaticString, _ request: Request, _ bytes: UnsafeRawBufferPointer) -> Bool {
+        bytes[request.keyOffset..<request.keyOffset &+ request.keyLength]
+            .elementsEqual(UnsafeRawBufferPointer(start: key.utf8Start, count: key.utf8CodeUnitCount))
     }
 
     // MARK: Refusals
@@ -130,6 +143,7 @@ enum BinaryRequests {
         case .noop: (.noop, false)
         case .version: (.version, false)
         case .stat: (.stats, false)
+        case .getConfiguration: (.configuration, false)
         case .listMechanisms: (.mechanisms, false)
         case .authenticate, .authenticateFurther: (.authenticate, false)
         }
@@ -152,7 +166,7 @@ enum BinaryRequests {
     @inline(__always)
     private static func shape(of command: Request.Command) -> Shape? {
         switch command {
-        case .get, .delete: Shape(key: .needed)
+        case .get, .delete, .configuration: Shape(key: .needed)
         case .set, .add, .replace: Shape(extrasLength: 8, key: .needed, hasValue: true)
         case .append, .prepend: Shape(key: .needed, hasValue: true)
         case .increment, .decrement: Shape(extrasLength: 20, key: .needed)
@@ -163,7 +177,7 @@ enum BinaryRequests {
         case .quit, .noop, .version, .mechanisms: Shape()
         case .authenticate: Shape(key: .needed, hasValue: true)
         case .gets, .gats, .cas, .verbosity, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .metaGet,
-            .metaDebug, .configuration, .watch:
+            .metaDebug, .watch:
             nil
         }
     }

@@ -21,6 +21,7 @@ import Testing
         func counters(worker: UInt16, tenant: UInt32, own: CommandCounters) -> CommandCounters { own }
         func connections() -> [ConnectionFacts] { [] }
         func listener(of descriptor: Int32) -> Endpoint? { nil }
+        func certificate() -> CertificateNames? { nil }
         func resetCounters(tenant: UInt32) {}
     }
 

@@ -81,6 +81,22 @@ import Testing
 
     private func text(_ status: BinaryStatus) -> [UInt8] { Array("\(status.text)".utf8) }
 
+    @Test func `auto-discovery has both of its forms, and knows only the cluster`() {
+        let client = TestClient(TestWorker())
+        client.send(packet(.getConfiguration, "cluster", opaque: 1))
+        client.send(packet(.getWithKey, "AmazonElastiCache:cluster"))
+        client.send(packet(.getConfiguration, "other") + packet(.noop))
+        let flags = big(0 as UInt32)
+        #expect(
+            take(client).answers == [
+                Answer(opcode: .getConfiguration, extras: flags, value: Array("0\n\n".utf8), opaque: 1),
+                Answer(opcode: .getWithKey, extras: flags, key: "AmazonElastiCache:cluster", value: Array("0\n".utf8)),
+                Answer(opcode: .getConfiguration, status: .unknownCommand, value: text(.unknownCommand)),
+                Answer(opcode: .noop),
+            ]
+        )
+    }
+
     @Test func `stores, reads and conditions are answered as memcached does`() {
         let client = TestClient(TestWorker())
         client.send(packet(.get, "k", opaque: 1))

@@ -216,6 +216,8 @@ struct TopologyPublisher: Sendable {
             storageBytes = storageBytes(of: peers)
             let endpoints = takers.map(\.client).filter { $0.port != 0 }.sorted()
             clients.update(endpoints: endpoints, secured: takers.compactMap(\.securedClient).sorted(), now: now)
+            let names = takers.compactMap { taker in taker.securedClient.map { ($0, taker.name) } }
+            clients.names = Dictionary(names) { first, _ in first }
         }
         topology = Topology(
             version: topology.version + 1,

@@ -2,8 +2,10 @@ import CacheNode
 import ClusterControl
 import ClusterCore
 import Glibc
+import Membership
 import Reactor
 import Synchronization
+import TLS
 
 /// What `stats` shows beyond a worker's own statistics.
 final class RuntimeStatistics: StatisticsSource {
@@ -83,6 +85,17 @@ final class RuntimeStatistics: StatisticsSource {
     }
 
     func listener(of descriptor: Int32) -> Endpoint? { try? Socket.localEndpoint(of: descriptor) }
+
+    func certificate() -> CertificateNames? {
+        let own = shared.configuration.own
+        return shared.certificates.map {
+            CertificateNames(
+                subjects: $0.subjects,
+                own: (own.name, own.cluster.address),
+                seeds: shared.configuration.seeds
+            )
+        }
+    }
 
     func resetCounters(tenant: UInt32) {
         for worker in shared.workers { worker.post(.resetCounters(tenant: tenant)) }

@@ -98,6 +98,7 @@ package final class ClientFuzzer {
                 case .increment, .decrement, .incrementQuietly, .decrementQuietly: (20, "number", "")
                 case .touch, .getAndTouch, .getAndTouchQuietly, .getAndTouchWithKey, .getAndTouchWithKeyQuietly:
                     (4, "key", "")
+                case .getConfiguration: (0, "cluster", "")
                 case .authenticate, .authenticateFurther: (0, "PLAIN", "\0user\0pass")
                 case .quit, .quitQuietly, .flush, .flushQuietly, .noop, .version, .stat, .listMechanisms: (0, "", "")
                 case .get, .getQuietly, .getWithKey, .getWithKeyQuietly, .delete, .deleteQuietly: (0, "key", "")

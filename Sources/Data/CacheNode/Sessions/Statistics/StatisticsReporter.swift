@@ -132,26 +132,33 @@ struct StatisticsReporter {
         var places = session.isSecured ? clients.secured : clients.endpoints
         // The members' addresses would lead the client out of its tenant.
         if session.storage.pointee.state.isConfined { places = listener(of: session).map { [$0] } ?? [] }
-        let members = places.map { "\($0.address)|\($0.address)|\($0.port)" }.joined(separator: " ")
+        let certificate = session.isSecured ? source?.certificate() : nil
+        let hosts = certificate?.hosts(of: places, names: clients.names) ?? places.map(\.address.description)
+        let members = zip(hosts, places).map { "\($0)|\($1.address)|\($1.port)" }.joined(separator: " ")
         let version = clients.version(at: now)
-        let list = "\(version)\n\(members)"
+        let isOldForm =
+            request.style.language == .binary
+            ? request.style.opcode != BinaryOpcode.getConfiguration.rawValue : request.keyCount > 0
+        // Libraries cut the old form at its line end, so it has one only.
+        let list = "\(version)\n\(members)" + (isOldForm ? "" : "\n")
+        let name = ProtocolLimits.configurationKey
+        let key = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         session.write { buffer in
-            guard request.keyCount > 0 else {
-                ResponseWriter.configuration(list + "\n", to: &buffer)
-                return
-            }
-            // Libraries cut this form at its line end, so it has one only.
-            let key = ProtocolLimits.configurationKey
-            Array(list.utf8).withUnsafeBytes { value in
-                ResponseWriter.value(
-                    key: UnsafeRawBufferPointer(start: key.utf8Start, count: key.utf8CodeUnitCount),
-                    flags: 0,
-                    value: value,
-                    unique: request.style.returns.isEmpty ? nil : UInt64(version),
-                    to: &buffer
+            if request.style.language == .binary {
+                let echo = UnsafeRawBufferPointer(
+                    rebasing: BinaryOpcode.returnsKey(request.style.opcode) ? key[...] : key[..<0]
                 )
+                BinaryResponse.front(request.style, flags: 0, key: echo, valueLength: list.utf8.count, to: &buffer)
+                buffer.append(Array(list.utf8))
+            } else if isOldForm {
+                let unique = request.style.returns.isEmpty ? nil : UInt64(version)
+                Array(list.utf8).withUnsafeBytes {
+                    ResponseWriter.value(key: key, flags: 0, value: $0, unique: unique, to: &buffer)
+                }
+                ResponseWriter.status(.end, to: &buffer)
+            } else {
+                ResponseWriter.configuration(list, to: &buffer)
             }
-            ResponseWriter.status(.end, to: &buffer)
         }
     }
 

@@ -92,6 +92,8 @@ package protocol StatisticsSource: AnyObject, Sendable {
     func connections() -> [ConnectionFacts]
     /// The address that a client has connected to; nil for a unix socket.
     func listener(of descriptor: Int32) -> Endpoint?
+    /// Nil without a TLS listener.
+    func certificate() -> CertificateNames?
     /// `stats reset`: every worker's counters go to zero, those of one tenant or, where that is 0, all.
     func resetCounters(tenant: UInt32)
 }
