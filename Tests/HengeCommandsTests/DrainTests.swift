@@ -76,6 +76,13 @@ private func follower(_ task: TaskReport = drainTask(0)) -> DrainFollower {
         #expect(!subject.accepts(cluster("n2", three, name: "other"), from: second))
     }
 
+    @Test func `with TLS, members are verified under the given name, by address, and under their own names`() {
+        let place = AdminPlace.secured(HostAndPort(host: "n3.shop.test", port: 11213))
+        let others = Contacts(status: cluster("n3", three), place: place).others.filter { $0.name == "n2" }
+        #expect(others.map(\.serverName) == ["n3.shop.test", nil, "n2.shop.test"])
+        #expect(others.allSatisfy { $0.place == .secured(HostAndPort(host: "10.0.0.2", port: 11213)) })
+    }
+
     @Test func `silence is the end only where nobody else was known`() {
         let alone = cluster("n3", [member("n3", .draining, admin: "127.0.0.1:1")])
         var last = DrainFollower(task: drainTask(0), status: alone, place: here)

@@ -19,10 +19,19 @@ struct AdminClient: Sendable {
     let user: String?
     /// When the command gives up: no request lasts longer.
     let deadline: Deadline
+    /// What the node's certificate must cover; nil for the host of `place`.
+    var serverName: String?
 
     /// The same for another node.
-    func at(_ place: AdminPlace) -> AdminClient {
-        AdminClient(place: place, authority: authority, token: token, user: user, deadline: deadline)
+    func at(_ place: AdminPlace, serverName: String? = nil) -> AdminClient {
+        AdminClient(
+            place: place,
+            authority: authority,
+            token: token,
+            user: user,
+            deadline: deadline,
+            serverName: serverName
+        )
     }
 
     func get<Report: Decodable>(
@@ -247,6 +256,7 @@ struct AdminClient: Sendable {
                 request,
                 to: place,
                 authority: authority,
+                serverName: serverName,
                 milliseconds: min(milliseconds, left)
             )
         } catch {

@@ -1,10 +1,15 @@
 import AdminServer
+import ClusterCore
 
 /// The nodes that a long-running command can contact: the given node, and other members if that one is gone.
 struct Contacts: Sendable {
     struct Candidate: Hashable {
         var name: String
         var place: AdminPlace
+        /// See `AdminClient.serverName`.
+        var serverName: String?
+
+        func client(like client: AdminClient) -> AdminClient { client.at(place, serverName: serverName) }
     }
 
     /// The most other members that are asked in one round.
@@ -14,7 +19,8 @@ struct Contacts: Sendable {
 
     /// The node that responded last. It is asked first, so a node that hangs causes only one wait.
     private(set) var current: Candidate
-    /// The live members except the given node; draining ones come last.
+    /// The live members except the given node; draining ones come last. With TLS, the list repeats for each
+    /// way to verify them.
     private(set) var others: [Candidate] = []
     private let given: Candidate
     private let cluster: String
@@ -51,15 +57,21 @@ struct Contacts: Sendable {
         status: (Report) -> ClusterStatus
     ) async throws(CommandError) -> Report {
         var failure = CommandError(.unreachable, "the node at \(given.place) is no longer \(given.name)")
-        for candidate in candidates {
+        var silent: [AdminPlace] = []
+        for candidate in candidates where !silent.contains(candidate.place) {
+            let deadline = ContinuousClock.now + .milliseconds(Self.lookMilliseconds)
             do throws(CommandError) {
-                let report: Report = try await client.at(candidate.place).get(path, milliseconds: Self.lookMilliseconds)
+                let report: Report = try await candidate.client(like: client).get(
+                    path,
+                    milliseconds: Self.lookMilliseconds
+                )
                 guard accepts(status(report), from: candidate) else { continue }
                 current = candidate
                 remember(status(report))
                 return report
             } catch {
                 if candidate == given { failure = error }
+                if deadline <= .now { silent.append(candidate.place) }
             }
         }
         throw failure
@@ -75,6 +87,15 @@ struct Contacts: Sendable {
             // If the given node uses TLS, assume that the other members do too.
             if case .secured = given.place, case .address(let address) = place { place = .secured(address) }
             return Candidate(name: member.name, place: place)
+        }
+        guard case .secured(let address) = given.place else { return }
+        // The nodes of `henge init` share one certificate. Otherwise each may have one for its address or its own name.
+        let domain = IPAddress(address.host) == nil ? String(address.host.drop { $0 != "." }) : nil
+        let byAddress = others
+        others = byAddress.map { Candidate(name: $0.name, place: $0.place, serverName: address.host) } + byAddress
+        guard let domain else { return }
+        others += byAddress.map {
+            Candidate(name: $0.name, place: $0.place, serverName: $0.name.contains(".") ? $0.name : $0.name + domain)
         }
     }
 }

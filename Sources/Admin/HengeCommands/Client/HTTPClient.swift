@@ -50,17 +50,20 @@ package enum HTTPClient {
 
     /// Sends a request and waits for the answer; everything within `milliseconds`.
     ///
-    /// - Parameter authority: the CA file for verifying a TLS server.
+    /// - Parameters:
+    ///   - authority: the CA file for verifying a TLS server.
+    ///   - serverName: what its certificate must cover; nil for the place's host.
     package static func send(
         _ request: Request,
         to place: AdminPlace,
         authority: String? = nil,
+        serverName: String? = nil,
         milliseconds: Int
     ) async throws(Failure) -> Reply {
         var trusted: (TLSContext, host: String)?
         if case .secured(let address) = place {
             do throws(TLSError) {
-                trusted = (try TLSContext(authority: authority), address.host)
+                trusted = (try TLSContext(authority: authority), serverName ?? address.host)
             } catch {
                 throw Failure(description: "\(error)")
             }

@@ -22,7 +22,7 @@ struct TopReport: Sendable {
     func next(by client: AdminClient) async throws(CommandError) -> TopReport {
         var contacts = contacts
         let overview = try await contacts.overview(by: client)
-        return await Self.complete(overview, contacts, by: client.at(contacts.current.place), after: self)
+        return await Self.complete(overview, contacts, by: contacts.current.client(like: client), after: self)
     }
 
     private static func complete(
