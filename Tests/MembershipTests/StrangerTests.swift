@@ -42,6 +42,17 @@ import Testing
         simulator.nodes[index].membership?.strangers(now: simulator.now)
     }
 
+    @Test func `a new node with the members' seeds joins although most of those names are gone`() {
+        addCluster(id: 1)
+        run(starting: 0..<3)
+        for index in 0..<2 {
+            simulator.crash(index)
+            simulator.names["h\(index)"] = nil
+        }
+        run(starting: [add(seeds: 0..<3, name: "n3", clusterID: nil)])
+        #expect(known(by: 3)?.contains(2) == true)
+    }
+
     @Test(arguments: [true, false], [true, false])
     func `two clusters stay apart when one takes a seed address of the other`(isBlank: Bool, doesNameResolve: Bool) {
         addCluster(id: 1)

@@ -281,9 +281,11 @@ struct SeedContacts: Sendable {
 
     /// One address per node: the advertised one for this node and those that answered, and the configured one for the
     /// others.
-    var list: [Endpoint] {
+    var list: [Endpoint] { list { _ in true } }
+
+    private func list(where isIncluded: (Endpoint) -> Bool) -> [Endpoint] {
         var endpoints: [Endpoint] = []
-        for contact in contacts where contact.isSeed {
+        for contact in contacts where contact.isSeed && isIncluded(contact.endpoint) {
             let endpoint = contact.isSelf ? own : contact.answer?.record.cluster ?? contact.endpoint
             if !endpoints.contains(endpoint) { endpoints.append(endpoint) }
         }
@@ -298,6 +300,13 @@ struct SeedContacts: Sendable {
 
     /// Equal for equal lists; never 0 for a list.
     var listHash: UInt64 { seeds.isEmpty ? 0 : Self.hash(of: list, unresolvedCount: unresolvedCount) }
+
+    /// The hash of a node that starts now with these seeds. It lacks the earlier addresses of names that no longer resolve.
+    var newcomerListHash: UInt64 {
+        let current = seeds.filter { $0.addresses?.isEmpty == false && $0.lastLookup?.hasFailed != true }
+        let addresses = list { endpoint in current.contains { $0.names([endpoint]) } }
+        return Self.hash(of: addresses, unresolvedCount: seeds.count - current.count)
+    }
 
     static func hash(of list: [Endpoint], unresolvedCount: Int = 0) -> UInt64 {
         var hash = KeyHash.mix(UInt64(unresolvedCount) &+ 1)

@@ -18,7 +18,9 @@ struct SeedEvidence {
     /// Nil if that depends on a lookup or on answers that are still to come.
     func accepts(_ node: Introductions.Entry) -> Bool? {
         let hasSeeds = !contacts.seeds.isEmpty
-        let hasSameSeeds = node.seedListHash == (hasSeeds ? contacts.listHash : SeedContacts.hash(of: [own]))
+        let hasSameSeeds =
+            node.seedListHash == (hasSeeds ? contacts.listHash : SeedContacts.hash(of: [own]))
+            || (hasSeeds && node.isBlank && node.seedListHash == contacts.newcomerListHash)
         // A blank node without seeds may be a reinstalled first node, which would otherwise start a second cluster.
         if node.namesThisNode, hasSameSeeds || (isBlank && !hasSeeds) { return true }
         guard node.isNamed == true else { return node.isNamed }
