@@ -21,7 +21,7 @@ import tarfile
 import tempfile
 import time
 import tomllib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import skips
 import support
@@ -167,16 +167,28 @@ class InitTest(Directories):
         blog |= {f"apps/blog/{name}" for name in ("password", "gateway.key", "gateway.toml")}
         self.assertEqual(self.changed_by("--app", "blog"), blog)
         self.assertEqual(self.changed_by("--remove-app", "blog"), blog)
-        self.changed_by("--remove-node", "cache2")
+        self.assertEqual(self.changed_by("--remove-node", "cache2"), {"node.pem", "node.bundle", "shop.bundle"})
         files = members(self.source / "node.bundle")
         self.assertEqual(re.findall(rb"(?m)^\w+", files["users"] + files["gateways"]), [b"shop", b"audit", b"shop"])
-        self.assertIn(b'"1G"  # mine', files["node.toml"])
+        self.assertIn(b'memory = "1G"', files["node.toml"])
         for text in (files["node.toml"], members(self.source / "shop.bundle")["gateway.toml"]):
             self.assertIn(b'seeds = ["cache1:11212", "cache3:11212", "cache4:11212"]\n', text)
         self.assertFalse(self.verify("cache2"))
         printed = applications(self.henge("init", "--app", "wiki"))
         self.assertEqual(printed["shop"]["password"], applications(first)["shop"]["password"])
         self.assertEqual(printed["wiki"]["gateway"], "127.0.0.1:11225", "the port of blog is not reused")
+
+    def test_seeds_that_the_operator_has_written_last_until_the_next_change_of_the_seeds(self) -> None:
+        def seeds(*arguments: str) -> list[str]:
+            self.henge("init", *arguments)
+            return tomllib.loads(members(self.source / "node.bundle")["node.toml"].decode())["cluster"]["seeds"]
+
+        seeds("cache1")
+        self.assertEqual(seeds("cache2"), ["cache1:11212", "cache2:11212"])
+        settings = self.source / "node.toml"
+        settings.write_text(settings.read_text().replace('"cache1:11212"', '"mine"'))
+        self.assertEqual(seeds(), ["mine"])
+        self.assertEqual(seeds("--remove-node", "cache1"), ["cache2:11212"])
 
     def test_a_pair_is_told_of_the_witness_and_of_available(self) -> None:
         self.assertRegex(self.henge("init", "cache1", "cache2"), r'(?s)witness.*partition = "available"')
@@ -312,6 +324,35 @@ class InstallTest(Directories):
         )
         self.install("node.bundle")
         self.assertEqual((self.host / "cluster.key").stat().st_mode & 0o777, 0o600)
+
+    def test_settings_may_have_any_form_of_toml(self) -> None:
+        def inline(section: str, table: dict) -> str:
+            return f"{section} = {{ {', '.join(f'{key!r} = {json.dumps(table[key])}' for key in table)} }}\n"
+
+        def dotted(section: str, table: dict) -> str:
+            return "".join(f'"{section}" . {key} = {json.dumps(table[key], indent=1)} # [a]\r\n' for key in table)
+
+        def rewrite(file: pathlib.Path, form: Callable[[str, dict], str]) -> None:
+            document = tomllib.loads(file.read_text("utf-8-sig"))
+            file.write_text("".join(form(*section) for section in document.items()), "utf-8-sig")
+
+        self.init("--app", "shop")
+        for number, form in enumerate((inline, dotted), 2):
+            for file in ("node.toml", "apps/shop/gateway.toml"):
+                rewrite(self.source / file, form)
+            self.assertIn("No bundle has changed", self.henge("init"))
+            self.assertEqual(self.changed_by(f"127.0.0.{number}"), {"node.pem", "node.bundle", "shop.bundle"})
+            self.install("node.bundle", "--node", "127.0.0.1")
+            self.install("shop.bundle")
+            node, gateway = (tomllib.loads((self.host / f"{n}.toml").read_text()) for n in ("henge", "gateway-shop"))
+            self.assertEqual([len(each["cluster"]["seeds"]) for each in (node, gateway)], [number] * 2)
+            self.assertEqual(node["client"]["users-file"], str(self.host / "users"))
+        # An installed file keeps its form, and counts as changed by the operator.
+        rewrite(self.host / "gateway-shop.toml", inline)
+        with self.unchanged(self.host):
+            self.assertIn("up to date", self.install("shop.bundle"))
+            self.henge("init", "--remove-node", "127.0.0.3")
+            self.assertIn("has changed since", self.install("shop.bundle", code=4))
 
     def test_a_directory_with_other_files_stays_closed_and_a_wrong_group_changes_nothing(self) -> None:
         self.init("--app", "shop")

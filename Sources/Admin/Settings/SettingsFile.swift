@@ -60,6 +60,14 @@ package struct SettingsFile: Sendable {
         }
     }
 
+    /// Gives a key such as `cluster.seeds` a value.
+    package mutating func set(_ key: String, to value: SettingValue) {
+        precondition(SettingsTable.setting(key) != nil, "there is no setting \(key)")
+        values = SettingsTable.all.compactMap { setting in
+            setting.key == key ? (setting, value, name) : values.first { $0.setting.key == setting.key }
+        }
+    }
+
     /// The advice if a line of invalid TOML assigns text without quotes, such as `memory = 1G`.
     private static func missingQuotes(in text: String, line: Int) -> String? {
         let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }

@@ -34,31 +34,13 @@ struct SetupBundle {
         // The settings come last, so that they are installed after the files that they name.
         static let ofNodes: [File] = [.authority, .certificate, .clusterKey, .tokens, .users, .gateways, .nodeSettings]
         static let ofApplications: [File] = [.authority, .gatewayKey, .users, .gatewaySettings]
-    }
 
-    private static let format = 1
-    private static let (manifestName, sumsName) = ("bundle.json", "SHA256SUMS")
+        var isSettings: Bool { self == .nodeSettings || self == .gatewaySettings }
 
-    let manifest: Manifest
-    let files: [(file: File, text: String)]
-    /// What the settings file says, on any host.
-    let settings: NodeSettings
-
-    /// Throws if a node or gateway would refuse one of the files.
-    ///
-    /// - Parameter read: returns a file's text, and its name for errors.
-    init(_ manifest: Manifest, read: (File) throws -> (name: String, text: String)) throws {
-        let isGateway = manifest.application != nil
-        let (settingsName, settingsText) = try read(isGateway ? .gatewaySettings : .nodeSettings)
-        let settings = try SettingsText(settingsText).resolved(name: settingsName, isGateway: isGateway)
-        try Self.requireProtection(settings, name: settingsName)
-        var files: [(file: File, text: String)] = []
-        for file in isGateway ? File.ofApplications : File.ofNodes {
-            // The gateways of release 0.6 have no users.
-            if isGateway, file == .users, settings.usersFile != file.rawValue { continue }
-            let (name, text) = try read(file)
+        /// Throws if a process would refuse that content. Settings are checked elsewhere.
+        func check(_ text: String, name: String) throws {
             do {
-                switch file {
+                switch self {
                 case .nodeSettings, .gatewaySettings: break
                 case .clusterKey, .gatewayKey: _ = try ClusterKeyText.read(name, text)
                 case .users: _ = try Users(text)
@@ -74,9 +56,44 @@ struct SetupBundle {
             } catch let error as UsersError {
                 throw CommandError(.usage, "\(name), \(error)")
             }
-            files.append((file, text))
         }
-        (self.manifest, self.files, self.settings) = (manifest, files, settings)
+    }
+
+    private static let format = 1
+    private static let (manifestName, sumsName) = ("bundle.json", "SHA256SUMS")
+
+    let manifest: Manifest
+    let files: [(file: File, text: String)]
+    /// The settings file, which `files` has in its plain form.
+    let settingsFile: SettingsFile
+    /// What the settings file says, on any host.
+    let settings: NodeSettings
+
+    /// Throws if a node or gateway would refuse one of the files.
+    ///
+    /// - Parameters:
+    ///   - adjust: changes the settings.
+    ///   - read: returns a file's text, and its name for errors.
+    init(
+        _ manifest: Manifest,
+        adjust: (inout SettingsFile) throws -> Void = { _ in },
+        read: (File) throws -> (name: String, text: String)
+    ) throws {
+        let isGateway = manifest.application != nil
+        let (settingsName, settingsText) = try read(isGateway ? .gatewaySettings : .nodeSettings)
+        var settingsFile = try SettingsFile(name: settingsName, text: settingsText)
+        try adjust(&settingsFile)
+        let settings = try settingsFile.resolved(isGateway: isGateway)
+        try Self.requireProtection(settings, name: settingsName)
+        var files: [(file: File, text: String)] = []
+        for file in isGateway ? File.ofApplications : File.ofNodes {
+            // The gateways of release 0.6 have no users.
+            if isGateway, file == .users, settings.usersFile != file.rawValue { continue }
+            let (name, text) = try read(file)
+            try file.check(text, name: name)
+            files.append((file, file.isSettings ? settingsFile.generatedText : text))
+        }
+        (self.manifest, self.files, self.settingsFile, self.settings) = (manifest, files, settingsFile, settings)
     }
 
     /// An empty or truncated file is valid TOML, but its process would not use the bundle's users or key.

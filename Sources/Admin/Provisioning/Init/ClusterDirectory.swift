@@ -1,4 +1,5 @@
 import Accounts
+import ClusterCore
 import Encryption
 import FoundationEssentials
 import Glibc
@@ -7,7 +8,8 @@ import Settings
 
 /// The directory of `henge init`. Changes stay in memory until `save`.
 ///
-/// Its files are the source of the bundles, and operators may edit them. A change touches only the lines that it concerns.
+/// Its files are the source of the bundles, and operators may edit them. A change touches only the lines that it concerns,
+/// and never a settings file.
 struct ClusterDirectory {
     private typealias File = SetupBundle.File
 
@@ -58,10 +60,26 @@ struct ClusterDirectory {
         try inventory.changeNodes(adding: added, removing: removed)
         if isNew { return try create() }
         guard inventory.seeds != seeds else { return }
-        for name in [File.nodeSettings.rawValue] + inventory.applications.map({ Self.name(.gatewaySettings, of: $0) }) {
-            var settings = SettingsText(try read(name))
-            settings.set("cluster.seeds", to: SettingsText.list(inventory.seeds))
-            changed[name] = settings.text
+        var outdated: [String: [String]] = [:]
+        for application in [nil] + inventory.applications {
+            let name = Self.settingsName(of: application)
+            let file = try SettingsFile(name: "\(path)/\(name)", text: read(name))
+            outdated[name] = Self.seeds(of: try file.resolved(isGateway: application != nil))
+        }
+        inventory.outdatedSeeds = outdated
+    }
+
+    private static func seeds(of settings: NodeSettings) -> [String] { settings.seeds.map(\.description).sorted() }
+
+    private static func settingsName(of application: String?) -> String {
+        name(application == nil ? .nodeSettings : .gatewaySettings, of: application)
+    }
+
+    /// Adds what later runs have changed to the settings of a bundle.
+    private func adjust(_ file: inout SettingsFile, of application: String?) throws {
+        let given = try file.resolved(isGateway: application != nil)
+        if inventory.outdatedSeeds?[Self.settingsName(of: application)] == Self.seeds(of: given) {
+            file.set("cluster.seeds", to: .list(inventory.seeds))
         }
     }
 
@@ -192,7 +210,8 @@ struct ClusterDirectory {
             application: application,
             nodes: application == nil ? inventory.nodes : nil
         )
-        return try SetupBundle(manifest) { file in
+        func adjusted(_ file: inout SettingsFile) throws { try adjust(&file, of: application) }
+        return try SetupBundle(manifest, adjust: adjusted) { file in
             let name = Self.name(file, of: application)
             if file == .users, let application { return ("\(path)/\(name)", try users(of: application)) }
             return ("\(path)/\(name)", try read(name))

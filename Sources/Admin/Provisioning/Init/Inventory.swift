@@ -1,5 +1,6 @@
 import ClusterCore
 import HengeCommands
+import Settings
 
 /// The contents of `cluster.json`: the nodes and applications of a cluster, and the first settings for them.
 struct Inventory: Codable, Equatable {
@@ -13,6 +14,8 @@ struct Inventory: Codable, Equatable {
     private static let seedsMax = 3
     // The distances from `port`. Each gateway has a client port, and its admin port after that.
     private static let (clusterOffset, adminOffset, tlsOffset, gatewayOffset) = (1, 2, 3, 10)
+    private static let seedsComment =
+        "# 'henge init' never changes this file. When the seeds change, only the bundle gets the new ones."
 
     let name: String
     /// The plain client port, which stays closed. All other ports follow it.
@@ -23,6 +26,9 @@ struct Inventory: Codable, Equatable {
     private var gatewaysMade = 0
     /// The revision of the newest bundle. It is 0 until the first run has written all secrets.
     var revision = 0
+    /// The seeds that each settings file had when `seeds` last changed, by its path in the directory. Its bundle gets `seeds`
+    /// instead, until the operator gives the file others.
+    var outdatedSeeds: [String: [String]]?
 
     init(port: Int) {
         (name, self.port) = ("henge-" + [UInt8].random(6).hexadecimal, port)
@@ -64,15 +70,16 @@ struct Inventory: Codable, Equatable {
         gatewaysMade += 1
         return """
             # Settings of the gateways of \(application). 'henge config sample' explains every setting.
+            \(Self.seedsComment)
 
             [client]
             # 'henge setup' adds the unix socket \(ClientSocket.fileName(of: application)), which needs no login.
-            listen = \(SettingsText.list([address("127.0.0.1", offset)]))
+            listen = \(SettingValue.list([address("127.0.0.1", offset)]).toml)
             users-file = "\(SetupBundle.File.users.rawValue)"
 
             [cluster]
             name = "\(name)"
-            seeds = \(SettingsText.list(seeds))
+            seeds = \(SettingValue.list(seeds).toml)
             gateway-key-file = "\(SetupBundle.File.gatewayKey.rawValue)"
 
             [admin]
@@ -92,10 +99,11 @@ struct Inventory: Codable, Equatable {
         let memory = nodes.allSatisfy(Names.isLoopback) ? "64MiB" : "50%"
         return """
             # Settings of all nodes. 'henge config sample' explains every setting.
+            \(Self.seedsComment)
 
             [client]
             listen = "none"
-            listen-tls = \(SettingsText.list([address(any, Self.tlsOffset)]))
+            listen-tls = \(SettingValue.list([address(any, Self.tlsOffset)]).toml)
             tls-certificate = "\(File.certificate.rawValue)"
             tls-key = "\(File.certificate.rawValue)"
             users-file = "\(File.users.rawValue)"
@@ -103,7 +111,7 @@ struct Inventory: Codable, Equatable {
             [cluster]
             name = "\(name)"
             listen = "\(address(any, Self.clusterOffset))"
-            seeds = \(SettingsText.list(seeds))
+            seeds = \(SettingValue.list(seeds).toml)
             key-file = "\(File.clusterKey.rawValue)"
             gateways-file = "\(File.gateways.rawValue)"
 

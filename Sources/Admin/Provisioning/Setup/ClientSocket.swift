@@ -60,16 +60,16 @@ struct ClientSocket {
     /// Adds the socket to a bundle's settings file.
     ///
     /// - Parameter given: what the file says.
-    func add(to settings: inout SettingsText, given: NodeSettings) {
+    func add(to settings: inout SettingsFile, given: NodeSettings) {
         let present =
             given.clientListen.map(\.description) + given.tenantListeners.filter { !$0.isSecured }.map(\.description)
-        settings.set("client.listen", to: SettingsText.list(present + ["\(application)=\(path)"]))
+        settings.set("client.listen", to: .list(present + ["\(application)=\(path)"]))
         if given.unixMode == NodeSettings.example.unixMode {
-            settings.set("client.unix-mode", to: SettingsText.quoted("0660"))
+            settings.set("client.unix-mode", to: .string("0660"))
         }
         // Release 0.6 refuses the setting, so a rollback is easier without it.
         if !instance.isPackaged, group.id != groupOfNewFiles {
-            settings.set("client.unix-group", to: SettingsText.quoted("\(group)"))
+            settings.set("client.unix-group", to: .string("\(group)"))
         }
     }
 

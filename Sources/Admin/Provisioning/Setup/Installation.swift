@@ -41,6 +41,8 @@ struct Installation {
         let access: Files.Access
         let content: [UInt8]
         let present: [UInt8]?
+        /// The present file has the bundle's settings in another form, or with comments, and is the `content`.
+        let isReformatted: Bool
         fileprivate(set) var action: Action
 
         /// Where a replaced file is kept.
@@ -75,12 +77,13 @@ struct Installation {
                 """
             )
         }
+        let settings = instance.settingsFile(of: bundle, node: node, socket: socket)
         for (file, text) in bundle.files {
             let path = instance.path(of: file)
-            let isSettings = path == instance.settingsPath
-            let content = Array(
-                (isSettings ? instance.localized(text, of: bundle, node: node, socket: socket) : text).utf8
-            )
+            let present = try Files.bytes(path)
+            var content = Array((file.isSettings ? settings.generatedText : text).utf8)
+            let isReformatted = file.isSettings && present != content && Self.file(at: path, says: settings)
+            if isReformatted, let present { content = present }
             // Applications verify the nodes with the CA's certificate.
             let access = file == .authority ? Files.Access(mode: 0o644) : instance.secret
             var step = Step(
@@ -88,7 +91,8 @@ struct Installation {
                 path: path,
                 access: access,
                 content: content,
-                present: try Files.bytes(path),
+                present: present,
+                isReformatted: isReformatted,
                 action: .none
             )
             step.action = action(for: step)
@@ -96,11 +100,15 @@ struct Installation {
         }
     }
 
+    private static func file(at path: String, says settings: SettingsFile) -> Bool {
+        (try? SettingsFile(name: path, text: TextFile.read(path)))?.isEquivalent(to: settings) == true
+    }
+
     private func action(for step: Step) -> Step.Action {
         guard let present = step.present else { return .create }
         if present == step.content { return Files.has(step.access, step.path) ? .none : .restrict }
         guard let previous, let written = previous.files[step.file.rawValue] else {
-            let isSample = SettingsText(String(decoding: present, as: UTF8.self)).isUnusedSample
+            let isSample = SettingsFile.isUnusedSample((try? TextFile.read(step.path)) ?? "")
             return isSample ? .update : .ask("was not written by 'henge setup'")
         }
         guard present.sha256 == written else { return .ask("has changed since 'henge setup' wrote it") }
@@ -124,7 +132,8 @@ struct Installation {
     /// The settings that the process has afterwards. Throws if it would not start with them.
     func settings(on host: HostFacts) throws -> NodeSettings {
         let text = try steps.last.map {
-            try $0.action == .keep ? TextFile.read($0.path) : String(decoding: $0.content, as: UTF8.self)
+            try $0.action == .keep || $0.isReformatted
+                ? TextFile.read($0.path) : String(decoding: $0.content, as: UTF8.self)
         }
         return try instance.settings(text ?? "", on: host)
     }
@@ -155,7 +164,8 @@ struct Installation {
                 try Files.write(step.content, to: step.path, step.access)
             }
             let name = step.file.rawValue
-            record.files[name] = step.action == .keep ? previous?.files[name] : step.content.sha256
+            record.files[name] =
+                step.action == .keep || step.isReformatted ? previous?.files[name] : step.content.sha256
             report(step)
         }
         record.revision = max(record.revision, previous?.revision ?? 0)

@@ -65,28 +65,28 @@ struct Instance {
         var host = host
         (host.stateDirectory, host.runtimeDirectory) =
             isPackaged ? ("/var/lib/henge/\(name)", "/run/henge/\(name)") : (nil, nil)
-        return try SettingsText(text).resolved(name: settingsPath, isGateway: application != nil, host: host)
+        return try SettingsFile(name: settingsPath, text: text).resolved(isGateway: application != nil, host: host)
     }
 
     /// A bundle's settings file, with the paths and the name that it has on this machine.
-    func localized(_ text: String, of bundle: SetupBundle, node: LocalNode?, socket: ClientSocket?) -> String {
-        var settings = SettingsText(text)
+    func settingsFile(of bundle: SetupBundle, node: LocalNode?, socket: ClientSocket?) -> SettingsFile {
+        var settings = bundle.settingsFile
         let given = bundle.settings
-        func set(_ key: String, _ value: String) { settings.set(key, to: SettingsText.quoted(value)) }
+        func set(_ key: String, _ value: String) { settings.set(key, to: .string(value)) }
         for (key, name) in given.files {
             if let file = SetupBundle.File(rawValue: name) { set(key, path(of: file)) }
         }
         if !isPackaged { set("data-dir", "\(directory)/\(application == nil ? "data" : name + ".data")") }
         if !isPackaged, application != nil { set("admin.socket", "\(directory)/\(name).sock") }
         socket?.add(to: &settings, given: given)
-        guard let node else { return settings.text }
+        guard let node else { return settings }
         set("name", node.name)
         // Nodes on loopback can share a machine, because each listens on its own address only.
-        guard Names.isLoopback(node.host) else { return settings.text }
+        guard Names.isLoopback(node.host) else { return settings }
         func own(_ place: HostAndPort) -> String { HostAndPort(host: node.host, port: place.port).description }
         set("cluster.listen", own(given.clusterListen))
         set("admin.listen", own(given.adminListen))
-        settings.set("client.listen-tls", to: SettingsText.list(given.tlsListen.map(own)))
-        return settings.text
+        settings.set("client.listen-tls", to: .list(given.tlsListen.map(own)))
+        return settings
     }
 }
