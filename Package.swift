@@ -179,6 +179,7 @@ let package = Package(
         c("Base/CLinux"),
         library("Base/CSystemd", pkgConfig: "libsystemd", apt: "libsystemd-dev"),
         library("Base/COpenSSL", pkgConfig: "openssl", apt: "libssl-dev"),
+        library("Base/CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
         shell("Base/Reactor", ["CLinux", "ClusterCore"]),
         shell("Base/TLS", ["COpenSSL", "ClusterCore", "Reactor"]),
         shell(
@@ -213,8 +214,8 @@ let package = Package(
         shell(
             "Admin/Provisioning",
             [
-                "Accounts", "AdminServer", "COpenSSL", "ClusterCore", "Encryption", "HengeCommands", "Reactor",
-                "Settings", argumentParser,
+                "Accounts", "AdminServer", "COpenSSL", "CZlib", "ClusterCore", "Encryption", "HengeCommands",
+                "Reactor", "Settings", argumentParser,
             ]
         ),
         shell(

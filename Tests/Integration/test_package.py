@@ -35,7 +35,7 @@ HEADINGS = (
 BY_HAND, CHECK, SYSTEMD, SEVERAL_NODES, BUILD = HEADINGS
 PROGRAM_BYTES_MAX = 40 << 20
 # What the program may need of a Debian that has nothing else.
-LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libgcrypt20", "libssl3", "liblz4-1"}
+LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libgcrypt20", "libssl3", "liblz4-1", "zlib1g"}
 
 
 def commands(heading: str, page: str = INSTALL) -> str:

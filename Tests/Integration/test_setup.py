@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import concurrent.futures
 import contextlib
+import gzip
 import hashlib
 import io
 import json
@@ -136,13 +138,13 @@ class InitTest(Directories):
         nowhere = [secret("ca.key"), secret("admin.token"), *(each["password"].encode() for each in printed.values())]
         self.assertEqual(set(members(self.source / "node.bundle")), NODE_FILES | DESCRIPTION)
         for text in nowhere:
-            self.assertNotIn(text, (self.source / "node.bundle").read_bytes())
+            self.assertNotIn(text, gzip.decompress((self.source / "node.bundle").read_bytes()))
         for name, other in (("shop", "blog"), ("blog", "shop")):
             bundle = self.source / f"{name}.bundle"
             self.assertEqual(set(members(bundle)), {"gateway.toml", "gateway.key", "users", "ca.pem"} | DESCRIPTION)
             self.assertEqual(re.findall(rb"(?m)^\w+", members(bundle)["users"]), [name.encode()])
             for text in (*nowhere, secret("cluster.key"), secret(f"apps/{other}/gateway.key"), b"PRIVATE KEY"):
-                self.assertNotIn(text, bundle.read_bytes())
+                self.assertNotIn(text, gzip.decompress(bundle.read_bytes()))
             self.assertNotIn(other.encode(), members(bundle)["gateway.toml"] + members(bundle)["bundle.json"])
             for file in ("users", "gateways"):
                 self.assertRegex((self.source / file).read_text(), rf"(?m)^{name} {name} ")
@@ -429,12 +431,44 @@ class InstallTest(Directories):
             self.assertIn("has the data of a node", self.install(self.top / "other/node.bundle", "--yes", code=4))
             self.assertIn("directory of 'henge init'", self.henge("setup", "other/node.bundle", "-d", "other", code=2))
 
+    def test_a_bundle_fits_into_user_data_and_may_be_packed_again(self) -> None:
+        self.init("--app", "shop", "--app", "blog")
+        self.assertLess(len(base64.encodebytes((self.source / "node.bundle").read_bytes())), 5000)
+        self.install("node.bundle")
+        folder = "f" * 120
+
+        def install_after(command: str, code: int) -> str:
+            script = f"mkdir -p {folder}; tar -xf node.bundle -C {folder}; ({command}) >again"
+            subprocess.run(script, shell=True, cwd=self.source, check=True)
+            with self.unchanged(self.host):
+                return self.install("again", code=code)
+
+        for command in (
+            "gunzip <node.bundle",
+            "gzip <node.bundle",
+            "gunzip <node.bundle | split -b 4000 --filter gzip; head -c 99 /dev/zero",
+            f"tar --format=posix --pax-option=comment=a -cz {folder}",
+            f"tar --format=gnu -c ./{folder}",
+            f"cd {folder}; tar --format=v7 -c *",
+            f"cd {folder}; touch ._users .DS_Store; tar -c .",
+        ):
+            self.assertIn("up to date", install_after(command, 0), command)
+        for command, cause in (
+            ("xz <node.bundle", "compressed with xz"),
+            ("base64 <node.bundle", "in base64"),
+            ("iconv -f latin1 -t utf-8 <node.bundle", "saved as text"),
+            ("tar -c node.bundle", "contains 'node.bundle'"),
+            (f"cd {folder}; echo >>users; tar -c .", "'users' does not match"),
+        ):
+            self.assertIn(cause, install_after(command, 2))
+
     def test_a_damaged_or_hostile_bundle_changes_nothing(self) -> None:
         self.init("--app", "shop")
         good, files = (self.source / "node.bundle").read_bytes(), members(self.source / "node.bundle")
         shop, chance = members(self.source / "shop.bundle"), random.Random(support.seed)
 
-        def flipped(place: int) -> bytes:
+        def flipped(good: bytes) -> bytes:
+            place = chance.randrange(len(good))
             return good[:place] + bytes([good[place] ^ 0xFF]) + good[place + 1 :]
 
         def special(name: str, kind: bytes) -> tarfile.TarInfo:
@@ -443,10 +477,12 @@ class InstallTest(Directories):
             return member
 
         without_users = {name: content for name, content in files.items() if name != "users"}
+        forms = good, gzip.decompress(good)
         damaged = [
-            *(flipped(chance.randrange(len(good))) for _ in range(12)),
-            *(good[:size] for size in (0, 512, len(good) - 1024, chance.randrange(len(good)))),
-            good + b"more",
+            *(flipped(form) for form in forms for _ in range(8)),
+            *(form[:size] for form in forms for size in (0, 512, -1024, chance.randrange(len(form)))),
+            *(form + b"more" for form in forms),
+            gzip.compress(bytes(17 << 20), 1),
             packed({"README": b"another archive"}),
             packed(without_users),
             packed({**files, "node.toml": b""}),

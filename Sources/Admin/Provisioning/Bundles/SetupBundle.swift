@@ -120,11 +120,11 @@ struct SetupBundle {
             throw CommandError(.usage, "cannot read \(path): no such file")
         }
         do {
-            try self.init(members: TarArchive.unpack(archive))
+            try self.init(members: BundleArchive.unpack(archive))
         } catch {
             throw CommandError(
                 .usage,
-                "cannot use \(path): \(error); nothing was changed; copy the bundle again from the directory of 'henge init'"
+                "cannot use \(path): \(error); nothing was changed; if need be, copy the bundle again from the directory of 'henge init'"
             )
         }
     }
@@ -132,7 +132,11 @@ struct SetupBundle {
     private init(members: [String: [UInt8]]) throws {
         func fault(_ text: String) -> CommandError { CommandError(.usage, text) }
         guard let described = members[Self.manifestName], let sums = members[Self.sumsName] else {
-            throw fault("it is not a bundle of 'henge init'")
+            let inner = members.keys.sorted().first { $0.hasSuffix(Self.fileName(application: "")) }
+            throw fault(
+                inner.map { "it is an archive that contains '\($0)': extract that" }
+                    ?? "it is not a bundle of 'henge init'"
+            )
         }
         let lines = Set(String(decoding: sums, as: UTF8.self).split(separator: "\n").map(String.init))
         let actual = members.filter { $0.key != Self.sumsName }.sorted { $0.key < $1.key }
@@ -177,7 +181,7 @@ struct SetupBundle {
         for (file, text) in files { members[file.rawValue] = Array(text.utf8) }
         let sums = members.sorted { $0.key < $1.key }.map { Self.sumLine($0.key, $0.value) + "\n" }
         members[Self.sumsName] = Array(sums.joined().utf8)
-        return TarArchive.pack(members, unixSeconds: unixSeconds)
+        return try BundleArchive.pack(members, unixSeconds: unixSeconds)
     }
 
     private static func sumLine(_ name: String, _ content: [UInt8]) -> String { "\(content.sha256)  \(name)" }

@@ -1,4 +1,5 @@
-/// Archives in the ustar format of POSIX that hold only regular files. Reading one touches no file.
+/// Archives of regular files. They are written in the ustar format, and read in GNU's and the pax format too. Reading one
+/// touches no file.
 enum TarArchive {
     struct Fault: Error, CustomStringConvertible {
         var description: String
@@ -38,6 +39,8 @@ enum TarArchive {
     /// The files by their paths, without a leading `./`. The paths are untrusted.
     static func unpack(_ archive: [UInt8]) throws(Fault) -> [String: [UInt8]] {
         var (files, rest) = ([String: [UInt8]](), archive[...])
+        // An extended header has the path of the next member if that is long.
+        var longPath: String?
         while rest.contains(where: { $0 != 0 }) {
             let header = Array(rest.prefix(blockBytes))
             guard header.count == blockBytes, number(header[checksum]) == sum(of: header),
@@ -47,12 +50,25 @@ enum TarArchive {
             guard padded(count) <= rest.count else { throw Fault(description: "it is truncated") }
             let (content, padding) = (rest.prefix(count), rest.prefix(padded(count)).dropFirst(count))
             rest = rest.dropFirst(padded(count))
-            var path = [text(header[prefix]), text(header[name])].filter { !$0.isEmpty }.joined(separator: "/")
-            if path.hasPrefix("./") { path.removeFirst(2) }
-            // `tar -c .` begins with the directory itself.
-            if path.isEmpty, header[kind] == UInt8(ascii: "5") { continue }
-            guard [0, UInt8(ascii: "0")].contains(header[kind]) else {
-                throw Fault(description: "'\(path)' is not a regular file")
+            // GNU's format has other fields in place of the prefix.
+            let start = text(header[magic]) == "ustar" ? text(header[prefix]) : ""
+            let parts = (longPath ?? start + "/" + text(header[name])).split(separator: "/")
+            let path = parts.filter { $0 != "." }.joined(separator: "/")
+            switch Unicode.Scalar(header[kind]) {
+            case "x":
+                let records = String(decoding: content, as: UTF8.self).split(separator: "\n")
+                let fields = records.map { $0.drop { $0 != " " } }
+                longPath = fields.last { $0.hasPrefix(" path=") }.map { String($0.dropFirst(" path=".count)) }
+                continue
+            case "L":
+                longPath = text(content)
+                continue
+            // A directory, a global header of pax, and a label.
+            case "5", "g", "V":
+                longPath = nil
+                continue
+            case "0", "\0": longPath = nil
+            default: throw Fault(description: "'\(path)' is not a regular file")
             }
             guard padding.allSatisfy({ $0 == 0 }) else { throw Fault(description: "'\(path)' is damaged") }
             guard files.updateValue(Array(content), forKey: path) == nil else {
