@@ -192,6 +192,35 @@ class InitTest(Directories):
         self.assertEqual(seeds(), ["mine"])
         self.assertEqual(seeds("--remove-node", "cache1"), ["cache2:11212"])
 
+    def test_tls_names_are_in_the_certificate_only_and_outlast_a_renewal(self) -> None:
+        self.henge("init", "cache1", "--app", "shop")
+        added = ("--tls-name", "LB.example.test.,*.nodes.example.test", "--tls-name", "[2001:db8:0::1]")
+        self.assertEqual(self.changed_by(*added), {"node.pem", "node.bundle"})
+        self.assertEqual(self.changed_by(*added), set())
+        self.henge("init", "--renew")
+        names = ("lb.example.test", "a7.nodes.example.test", "2001:db8::1", "a.b.nodes.example.test")
+        self.assertEqual(list(map(self.verify, names)), [True, True, True, False])
+        self.henge("init", "--remove-tls-name", "*.nodes.example.test")
+        self.assertEqual(list(map(self.verify, names)), [True, False, True, False])
+        self.assertIn("no TLS name cache1", self.henge("init", "--remove-tls-name", "cache1", code=2))
+
+    def test_a_group_is_the_seed_and_any_machine_installs_its_bundle(self) -> None:
+        def installed(*arguments: str) -> tuple[str | None, list[str]]:
+            self.assertNotIn("warning", self.install("node.bundle", *arguments))
+            settings = tomllib.loads((self.host / "henge.toml").read_text())
+            return settings.get("name"), settings["cluster"]["seeds"]
+
+        self.henge("init", "192.0.2.1", "--app", "shop")
+        changed = self.changed_by("--group", "Pool.example.test", "--remove-node", "192.0.2.1")
+        self.assertEqual(changed, {"node.pem", "node.bundle", "shop.bundle"})
+        self.assertIn(b'seeds = ["pool.example.test:11212"]', members(self.source / "shop.bundle")["gateway.toml"])
+        self.assertEqual(installed(), (None, ["pool.example.test:11212"]))
+        self.assertEqual(installed("--node", "mine")[0], "mine")
+        said = self.henge("init", "--group", "new.example.test")
+        self.assertEqual(applications(said)["shop"]["servers"], "new.example.test:11214")
+        self.assertEqual(installed(), ("mine", ["new.example.test:11212"]))
+        self.assertTrue(self.verify("new.example.test") and self.verify("pool.example.test"))
+
     def test_a_pair_is_told_of_the_witness_and_of_available(self) -> None:
         self.assertRegex(self.henge("init", "cache1", "cache2"), r'(?s)witness.*partition = "available"')
         self.assertNotIn("witness", self.henge("init", "cache3"))
@@ -230,6 +259,10 @@ class InitTest(Directories):
             *([host] for host in hosts),
             *(["cache1", f"--app={name}"] for name in names),
             [],
+            *(["--group", group] for group in ("", "192.0.2.1", "a,b", "*.a.test", "a:11212")),
+            *(["cache1", "--tls-name", name] for name in ("", "*", "*.test", "a.*.test", "a:1", "a,URI:b", "::", "é")),
+            ["--tls-name", "a.test"],
+            ["cache1", "--remove-tls-name", "a.test"],
             ["--renew"],
             ["cache1", "localhost"],
             ["cache1", "--port", "65535"],

@@ -24,18 +24,46 @@ enum Names {
 
     /// The canonical form of a node's host name or IP address.
     static func host(_ given: String) throws(CommandError) -> String {
+        if let host = address(given) ?? domain(given) { return host }
+        throw CommandError(
+            .usage,
+            "invalid node '\(given)': use the host name or IP address under which clients reach it, without a port"
+        )
+    }
+
+    /// The canonical form of a group's DNS name.
+    static func group(_ given: String) throws(CommandError) -> String {
+        if let name = domain(given) { return name }
+        throw CommandError(.usage, "invalid group '\(given)': use one DNS name that lists its machines, without a port")
+    }
+
+    /// The canonical form of a further name in the certificate. TLS clients reject a wildcard for a top-level domain.
+    static func tlsName(_ given: String) throws(CommandError) -> String {
+        if let host = address(given) ?? domain(given) { return host }
+        if given.hasPrefix("*."), let parent = domain(String(given.dropFirst(2))), parent.contains(".") {
+            return "*." + parent
+        }
+        throw CommandError(
+            .usage,
+            """
+            invalid TLS name '\(given)': use a host name in ASCII, an IP address or a wildcard such as \
+            '*.cache.example.com', without a port
+            """
+        )
+    }
+
+    private static func address(_ given: String) -> String? {
         let bare = given.hasPrefix("[") && given.hasSuffix("]") ? given.dropFirst().dropLast() : given[...]
-        if let address = IPAddress(bare), !address.isUnspecified { return address.description }
+        return IPAddress(bare).flatMap { $0.isUnspecified ? nil : $0.description }
+    }
+
+    private static func domain(_ given: String) -> String? {
         let name = (given.hasSuffix(".") ? String(given.dropLast()) : given).lowercased()
         let labels = name.split(separator: ".", omittingEmptySubsequences: false)
         // A numeric last label is a mistyped address.
-        guard name.utf8.count <= 253, labels.allSatisfy(isLabel), labels.last?.allSatisfy(\.isNumber) == false else {
-            throw CommandError(
-                .usage,
-                "invalid node '\(given)': use the host name or IP address under which clients reach it, without a port"
-            )
-        }
-        return name
+        let isValid =
+            name.utf8.count <= 253 && labels.allSatisfy(isLabel) && labels.last?.allSatisfy(\.isNumber) == false
+        return isValid ? name : nil
     }
 
     static func isLoopback(_ host: String) -> Bool { host == "localhost" || IPAddress(host)?.isLoopback == true }

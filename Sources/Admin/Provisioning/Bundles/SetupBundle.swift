@@ -16,6 +16,8 @@ struct SetupBundle {
         var application: String?
         /// The nodes' hosts; nil in an application's bundle.
         var nodes: [String]?
+        /// With a group, any machine may install the nodes' bundle.
+        var group: String?
     }
 
     /// The files, by their names in a bundle and in the directory of `henge init`.

@@ -55,9 +55,9 @@ struct ClusterDirectory {
 
     func certificateExpiry() throws -> Int { try certificate(.certificate).expiry }
 
-    mutating func changeNodes(adding added: [String], removing removed: [String]) throws {
+    mutating func apply(_ change: Inventory.NameChange) throws {
         let seeds = inventory.seeds
-        try inventory.changeNodes(adding: added, removing: removed)
+        try inventory.apply(change)
         if isNew { return try create() }
         guard inventory.seeds != seeds else { return }
         var outdated: [String: [String]] = [:]
@@ -117,10 +117,9 @@ struct ClusterDirectory {
         }
         let (authority, key) = (try certificate(.authority), try PrivateKey())
         try authority.require(signer)
-        let hosts = inventory.nodes + ["localhost", "127.0.0.1"].filter { !inventory.nodes.contains($0) }
         let issued = try Certificate(
             name: inventory.name,
-            .server(hosts: hosts, issuer: authority),
+            .server(hosts: inventory.certifiedNames, issuer: authority),
             key: key,
             signedBy: signer,
             days: Self.certificateDays
@@ -208,7 +207,8 @@ struct ClusterDirectory {
             cluster: inventory.name,
             revision: inventory.revision + 1,
             application: application,
-            nodes: application == nil ? inventory.nodes : nil
+            nodes: application == nil ? inventory.nodes : nil,
+            group: application == nil ? inventory.group : nil
         )
         func adjusted(_ file: inout SettingsFile) throws { try adjust(&file, of: application) }
         return try SetupBundle(manifest, adjust: adjusted) { file in

@@ -14,6 +14,10 @@ struct InitCommand: ContextCommand {
 
               henge init cache1 cache2 cache3 --app shop --app blog
 
+            For machines whose names are not known yet, pass a DNS name that will list them:
+
+              henge init --group cache.example.com --app shop
+
             Writes a private directory with a bundle for the nodes and one for each application, which 'henge setup' \
             installs. It contacts no host. Run it again to add or remove nodes and applications, to renew the \
             certificate, or to update the bundles after you have edited a file in the directory. All else is kept.
@@ -24,6 +28,12 @@ struct InitCommand: ContextCommand {
 
     @Argument(help: ArgumentHelp("host names or IP addresses of nodes to add", valueName: "HOST"))
     var hosts: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "let any machine install the nodes' bundle; this DNS name lists the machines, and becomes the seed",
+            valueName: "NAME"
+        )
+    ) var group: String?
     @Option(
         name: .customLong("app"),
         help: ArgumentHelp(
@@ -39,6 +49,17 @@ struct InitCommand: ContextCommand {
         name: .customLong("remove-node"),
         help: ArgumentHelp("drop a drained node from the seeds and the certificate; repeatable", valueName: "HOST")
     ) var removedHosts: [String] = []
+    @Option(
+        name: .customLong("tls-name"),
+        help: ArgumentHelp(
+            "add a balancer's name, a wildcard or an IP address to the certificate; repeatable",
+            valueName: "NAME"
+        )
+    ) var tlsNames: [String] = []
+    @Option(
+        name: .customLong("remove-tls-name"),
+        help: ArgumentHelp("drop such a name from the certificate; repeatable", valueName: "NAME")
+    ) var removedTLSNames: [String] = []
     @Flag(help: "issue a new certificate for the nodes, valid for two years; clients keep their CA certificate")
     var renew = false
     @Option(
@@ -64,15 +85,15 @@ struct InitCommand: ContextCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let (added, removed) = (try Self.hosts(hosts), try Self.hosts(removedHosts))
+        let change = try nameChange()
         for name in applications + removedApplications { try Names.checkApplication(name) }
-        if let both = added.first(where: removed.contains) ?? applications.first(where: removedApplications.contains) {
+        if let both = applications.first(where: removedApplications.contains) {
             throw CommandError(.usage, "\(both) cannot be added and removed in one run")
         }
         let path =
             directory ?? (Files.exists("node.toml") && Files.exists(Inventory.fileName) ? "." : Self.defaultDirectory)
         if !Files.exists("\(path)/\(Inventory.fileName)") {
-            guard !added.isEmpty, removed.isEmpty, removedApplications.isEmpty, !renew else {
+            guard !hosts.isEmpty || group != nil, removedHosts.isEmpty, removedApplications.isEmpty, !renew else {
                 throw CommandError(
                     .usage,
                     """
@@ -83,16 +104,17 @@ struct InitCommand: ContextCommand {
             }
             // Invalid arguments leave no directory behind.
             var trial = Inventory(port: Inventory.defaultPort)
-            try trial.changeNodes(adding: added, removing: [])
+            try trial.apply(change)
             try Files.makeDirectory(path)
         }
         try Files.locking(path) {
             var cluster = try ClusterDirectory(path: path, port: port)
             let before = cluster.inventory
-            try cluster.changeNodes(adding: added, removing: removed)
-            if try (renew || cluster.inventory.nodes != before.nodes) && !cluster.issueCertificate() {
+            try cluster.apply(change)
+            let hasNewNames = cluster.isNew || Set(cluster.inventory.certifiedNames) != Set(before.certifiedNames)
+            if try (renew || hasNewNames) && !cluster.issueCertificate() {
                 let problem = "\(path)/node.pem is from another CA: replace it yourself, or remove it and pass --renew"
-                if renew { throw CommandError(.refused, problem) }
+                if renew || !tlsNames.isEmpty { throw CommandError(.refused, problem) }
                 context.remark("warning: \(problem)")
             }
             for name in removedApplications { try cluster.remove(application: name) }
@@ -105,29 +127,50 @@ struct InitCommand: ContextCommand {
         return .done
     }
 
-    /// Commas separate hosts too, as they do in `--seeds`.
-    private static func hosts(_ arguments: [String]) throws -> [String] {
-        try arguments.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
-            .map { try Names.host(String($0)) }
+    private func nameChange() throws -> Inventory.NameChange {
+        // Commas separate names too, as they do in `--seeds`.
+        func names(_ arguments: [String], _ canonical: (String) throws -> String) throws -> [String] {
+            try arguments.flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
+                .map { try canonical(String($0)) }
+        }
+        let change = try Inventory.NameChange(
+            nodes: (names(hosts, Names.host), names(removedHosts, Names.host)),
+            tlsNames: (names(tlsNames, Names.tlsName), names(removedTLSNames, Names.tlsName)),
+            group: group.map(Names.group)
+        )
+        for (added, removed) in [change.nodes, change.tlsNames] {
+            guard let both = added.first(where: removed.contains) else { continue }
+            throw CommandError(.usage, "\(both) cannot be added and removed in one run")
+        }
+        return change
     }
 
     private func summary(
         of cluster: ClusterDirectory,
         _ bundles: [(bundle: SetupBundle, isNew: Bool)]
     ) throws -> [String] {
-        let (path, nodes) = (cluster.path, cluster.inventory.nodes)
+        let (path, nodes, group) = (cluster.path, cluster.inventory.nodes, cluster.inventory.group)
         let hasChanged = bundles.contains(where: \.isNew)
         var lines = [
             "\(cluster.isNew ? "Created" : hasChanged ? "Updated" : "Kept") the cluster \(cluster.inventory.name) in \(path).",
             "Keep this directory private, and back it up: later changes need it.",
             "",
-            "nodes        \(nodes.joined(separator: " "))",
+        ]
+        for (label, names) in [
+            ("group", group.map { [$0] }), ("nodes", nodes), ("TLS names", cluster.inventory.tlsNames),
+        ] {
+            guard let names, !names.isEmpty else { continue }
+            lines.append(label + String(repeating: " ", count: 13 - label.count) + names.joined(separator: " "))
+        }
+        lines += [
             "certificate  valid until \(Self.date(try cluster.certificateExpiry())); clients trust \(path)/ca.pem",
             "admin token  \(path)/\(ClusterDirectory.tokenName)",
         ]
         let settings = bundles[0].bundle.settings
         let port = (settings.tlsListen + settings.clientListen).first?.port ?? 0
-        let servers = nodes.map { HostAndPort(host: $0, port: port).description }.joined(separator: ",")
+        let servers = cluster.inventory.servers.map { HostAndPort(host: $0, port: port).description }.joined(
+            separator: ","
+        )
         for (bundle, _) in bundles {
             guard let name = bundle.manifest.application else { continue }
             let login =
@@ -145,7 +188,7 @@ struct InitCommand: ContextCommand {
                 )
             }
         }
-        if nodes.count == 2, settings.partition != .available {
+        if nodes.count == 2, group == nil, settings.partition != .available {
             lines += [
                 "", "Only one of two nodes votes, and the cluster stops serving if that one crashes. Add a third host,",
                 "which may be a witness (see docs/operations.md), or accept a split brain with",
@@ -160,6 +203,8 @@ struct InitCommand: ContextCommand {
         for (bundle, isNew) in bundles where isNew || !hasChanged {
             if let name = bundle.manifest.application {
                 lines.append("  sudo henge setup \(bundle.fileName)    # on each host of \(name)")
+            } else if let group {
+                lines.append("  sudo henge setup \(bundle.fileName)    # on each machine of \(group), at least three")
             } else if nodes.allSatisfy(Names.isLoopback) {
                 lines += nodes.map {
                     "  henge setup \(bundle.fileName) --node \($0) --directory ~/henge-\($0) --detach"

@@ -8,8 +8,8 @@ struct Inventory: Codable, Equatable {
     static let defaultPort = 11211
     /// The limit leaves room for the gateways' ports.
     static let portRange = 1...64_000
-    /// The nodes' certificate names every node, and must fit into a TLS handshake.
-    private static let nodesMax = 256
+    /// Limits the nodes and the TLS names together. Their certificate must fit into a TLS handshake.
+    private static let namesMax = 256
     /// Only the first nodes are seeds, so that a further node changes no settings and restarts nothing.
     private static let seedsMax = 3
     // The distances from `port`. Each gateway has a client port, and its admin port after that.
@@ -21,6 +21,10 @@ struct Inventory: Codable, Equatable {
     /// The plain client port, which stays closed. All other ports follow it.
     let port: Int
     private(set) var nodes: [String] = []
+    /// The DNS name of machines that need not be among `nodes`.
+    private(set) var group: String?
+    /// Further names in the certificate.
+    private(set) var tlsNames: [String]?
     private(set) var applications: [String] = []
     /// Ports are not reused: a removed application that still runs must not reach another tenant.
     private var gatewaysMade = 0
@@ -34,7 +38,25 @@ struct Inventory: Codable, Equatable {
         (name, self.port) = ("henge-" + [UInt8].random(6).hexadecimal, port)
     }
 
-    var seeds: [String] { nodes.prefix(Self.seedsMax).map { address($0, Self.clusterOffset) } }
+    /// What a run of `henge init` changes about the cluster's names.
+    struct NameChange {
+        var nodes: (added: [String], removed: [String])
+        var tlsNames: (added: [String], removed: [String])
+        var group: String?
+    }
+
+    /// The hosts that clients and gateways are given.
+    var servers: [String] { group.map { [$0] } ?? nodes }
+
+    var seeds: [String] { servers.prefix(Self.seedsMax).map { address($0, Self.clusterOffset) } }
+
+    var certifiedNames: [String] {
+        (hosts + (tlsNames ?? []) + ["localhost", "127.0.0.1"]).reduce(into: []) {
+            if !$0.contains($1) { $0.append($1) }
+        }
+    }
+
+    private var hosts: [String] { nodes + (group.map { [$0] } ?? []) }
 
     /// Throws if an edit of the file has left it unusable.
     func validate() throws {
@@ -42,19 +64,37 @@ struct Inventory: Codable, Equatable {
             (0..<1 << 40).contains(revision)
         else { throw CommandError(.usage, "\(Self.fileName) has a number that is out of range: restore the file") }
         for node in nodes { _ = try Names.host(node) }
+        _ = try (group.map(Names.group), tlsNames?.map(Names.tlsName))
         for application in applications { try Names.checkApplication(application) }
     }
 
-    mutating func changeNodes(adding added: [String], removing removed: [String]) throws {
-        for host in removed where !nodes.contains(host) {
-            throw CommandError(.usage, "the cluster has no node \(host); it has \(nodes.joined(separator: ", "))")
+    mutating func apply(_ change: NameChange) throws {
+        func changed(_ list: [String], by edit: (added: [String], removed: [String]), _ kind: String) throws -> [String]
+        {
+            for name in edit.removed where !list.contains(name) {
+                let known = list.isEmpty ? "none" : list.joined(separator: ", ")
+                throw CommandError(.usage, "the cluster has no \(kind) \(name); it has \(known)")
+            }
+            return (list + edit.added).reduce(into: []) {
+                if !$0.contains($1), !edit.removed.contains($1) { $0.append($1) }
+            }
         }
-        for host in added where !nodes.contains(host) { nodes.append(host) }
-        nodes.removeAll(where: removed.contains)
-        guard (1...Self.nodesMax).contains(nodes.count) else {
-            throw CommandError(.usage, "a cluster needs 1 to \(Self.nodesMax) nodes, not \(nodes.count)")
+        var names = tlsNames ?? []
+        // Clients may still use the group's previous name.
+        if let group, change.group ?? group != group { names.append(group) }
+        names = try changed(names, by: change.tlsNames, "TLS name")
+        nodes = try changed(nodes, by: change.nodes, "node")
+        (group, tlsNames) = (change.group ?? group, names.isEmpty ? nil : names)
+        guard !hosts.isEmpty, nodes.count + names.count <= Self.namesMax else {
+            throw CommandError(
+                .usage,
+                """
+                a cluster needs 1 to \(Self.namesMax) nodes and TLS names, among them a node unless it has a --group; this \
+                one would have \(nodes.count) and \(names.count)
+                """
+            )
         }
-        if let local = nodes.first(where: Names.isLoopback), let remote = nodes.first(where: { !Names.isLoopback($0) })
+        if let local = hosts.first(where: Names.isLoopback), let remote = hosts.first(where: { !Names.isLoopback($0) })
         {
             throw CommandError(.usage, "\(remote) cannot reach \(local), which is a loopback address: name its host")
         }
@@ -96,7 +136,7 @@ struct Inventory: Codable, Equatable {
         let isIPv6 = nodes.contains { $0.contains(":") }
         let any = isIPv6 ? "::" : "0.0.0.0"
         // Nodes on loopback share a machine.
-        let memory = nodes.allSatisfy(Names.isLoopback) ? "64MiB" : "50%"
+        let memory = hosts.allSatisfy(Names.isLoopback) ? "64MiB" : "50%"
         return """
             # Settings of all nodes. 'henge config sample' explains every setting.
             \(Self.seedsComment)

@@ -109,7 +109,7 @@ struct Activation {
         let problem = await readinessProblem() ?? "it is joining the cluster"
         guard status.clusterId == nil else { return problem }
         return """
-            \(problem); run this command on the other nodes too, open port \(settings.clusterListen.port) between them \
+            \(problem); run this command on the other nodes too, check that the seeds resolve to them, open port \(settings.clusterListen.port) between them \
             for TCP and UDP, and check that no rotation has outdated the bundle's cluster key
             """
     }

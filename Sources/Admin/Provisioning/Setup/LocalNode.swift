@@ -4,25 +4,29 @@ import Reactor
 
 /// The node of a bundle that this machine runs.
 struct LocalNode {
-    /// As it was given to `henge init`.
+    /// As it was given to `henge init`, or to `--node` in a group.
     let host: String
     /// Its name in the cluster.
     let name: String
 
-    /// Nil if this machine is none of the nodes.
+    /// Nil if this machine is none of the nodes. In a group, its node then takes the host's name at each start, so that an
+    /// image with the installed files suits any machine.
     ///
     /// - Parameters:
     ///   - given: the value of `--node`.
     ///   - previous: the host of the previous run.
-    init?(among nodes: [String], given: String?, previous: String?, hostName: String) throws {
+    init?(of manifest: SetupBundle.Manifest, given: String?, previous: String?, hostName: String) throws {
+        let nodes = manifest.nodes ?? []
+        func isAdmitted(_ host: String) -> Bool { manifest.group != nil || nodes.contains(host) }
         let chosen = try given.map(Names.host)
-        if let chosen, !nodes.contains(chosen) {
+        if let chosen, !isAdmitted(chosen) {
             throw CommandError(
                 .usage,
                 "--node: the bundle has no node \(chosen); it has \(nodes.joined(separator: ", "))"
             )
         }
-        let found = try chosen ?? nodes.first { $0 == previous } ?? Self.find(among: nodes, hostName: hostName)
+        let kept = previous.flatMap { isAdmitted($0) ? $0 : nil }
+        let found = try chosen ?? kept ?? Self.find(among: nodes, hostName: hostName)
         guard let found else { return nil }
         let isShortNameTaken = nodes.prefix { $0 != found }.contains { Self.shortName($0) == Self.shortName(found) }
         (host, name) = (found, isShortNameTaken ? String(found.prefix(63)) : Self.shortName(found))

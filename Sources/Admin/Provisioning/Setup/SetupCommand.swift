@@ -33,7 +33,7 @@ struct SetupCommand: ContextCommand {
     ) var directory: String?
     @Option(
         help: ArgumentHelp(
-            "which of the bundle's nodes this is; by default, the one with this machine's name or address",
+            "which of the bundle's nodes this is; by default, the one with this machine's name or address. In a group, any name; by default, the host's",
             valueName: "HOST"
         )
     ) var node: String?
@@ -166,14 +166,16 @@ struct SetupCommand: ContextCommand {
             return nil
         }
         let nodes = bundle.manifest.nodes ?? []
-        let local = try LocalNode(among: nodes, given: node, previous: previous, hostName: context.host.name)
+        let local = try LocalNode(of: bundle.manifest, given: node, previous: previous, hostName: context.host.name)
+        if bundle.manifest.group != nil { return local }
         // Files that are only installed may be meant for another machine, such as an image.
         guard local != nil || noStart || dryRun else {
             throw CommandError(
                 .refused,
                 """
                 this machine, \(context.host.name), is none of the bundle's nodes (\(nodes.joined(separator: ", "))); \
-                nothing was changed; add it with 'henge init HOST', or pass --node HOST if it is one of them
+                nothing was changed; add it with 'henge init HOST', admit any machine with 'henge init --group NAME', \
+                or pass --node HOST if it is one of them
                 """
             )
         }
