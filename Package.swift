@@ -230,7 +230,7 @@ let package = Package(
             [
                 "Accounts", "AdminServer", "CacheNode", "ClusterControl", "ClusterCore", "HengeCommands", "Membership",
                 "NodeRuntime", "PeerProtocol", "Persistence", "Reactor", "Release", "Encryption", "Settings",
-                "FileChanges", "SystemdSupport", "TLS", logging,
+                "FileChanges", "Provisioning", "SystemdSupport", "TLS", logging,
             ]
         ),
         shell(

@@ -36,6 +36,8 @@ package final class AdminGate: Sendable {
 
     private struct State {
         var tokens: Tokens?
+        /// Whether tokens are refused, because the cluster may have revoked some of them.
+        var awaitsTokens = false
         var certificates: TLSContext?
         /// Whether callers on loopback need a token to see keys too.
         var hidesKeys: Bool
@@ -60,9 +62,9 @@ package final class AdminGate: Sendable {
     }
 
     /// Applies reloaded files; nil if there is no such file.
-    package func adopt(_ tokens: Tokens?, certificates: TLSContext?) {
+    package func adopt(_ tokens: Tokens?, certificates: TLSContext?, awaitsTokens: Bool = false) {
         state.withLock { state in
-            state.tokens = tokens
+            (state.tokens, state.awaitsTokens) = (awaitsTokens ? nil : tokens, awaitsTokens)
             state.certificates = certificates
         }
     }
@@ -108,6 +110,11 @@ package final class AdminGate: Sendable {
             return .refused(Self.refusal(401, "Token required", detail), isLate: false)
         }
         return state.withLock { state in
+            guard !state.awaitsTokens else {
+                let detail =
+                    "this node accepts tokens once it has compared them with its cluster's; use its admin socket"
+                return .refused(Self.refusal(503, "Not joined yet", detail), isLate: false)
+            }
             guard let holder = Self.holder(authorization, state.tokens) else {
                 let place = GuessCounter.Guesser(address)
                 state.guesses.note(place, now)

@@ -36,6 +36,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var sessions = SessionPrefixes.standard
     package var afterOutage = OutagePolicy.auto
     package var reservations = Reservations()
+    /// Whether a starting node keeps clients out, because members may have newer access files.
+    package var awaitsAccessFiles = false
 
     package init() {}
 }

@@ -31,6 +31,11 @@ extension ControlPlane {
 
     package func upgradeView(now: Instant) -> UpgradeView { proposer.view(cluster, recovery.memory, now: now) }
 
+    /// The voters; none unless this node is in contact with a quorum.
+    package func reachedVoters(now: Instant) -> [NodeID] {
+        cluster.hasQuorum(now: now) ? log.appliedVoters.current : []
+    }
+
     /// The members, sorted by name.
     package mutating func memberViews(_ now: Now) -> [MemberView] {
         refreshReport()

@@ -342,6 +342,11 @@ package final class Node: Restartable {
         await look { plane, _ in plane.journal } ?? outcome.state.withLock { $0.last?.journal }
     }
 
+    /// The members, and `ControlPlane.reachedVoters`; nil if the node has ended.
+    package func membersAndVoters() async -> ([MemberView], [NodeID])? {
+        await look { ($0.memberViews($1), $0.reachedVoters(now: $1.instant)) }
+    }
+
     /// The placement of a key in its stored form (`StoredKey`); nil if the node has ended.
     package func placement(of key: [UInt8]) async -> KeyPlacement? {
         await look { plane, _ in plane.placement(of: key) }

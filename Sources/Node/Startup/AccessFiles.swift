@@ -3,6 +3,7 @@ import ClusterCore
 import Encryption
 import Glibc
 package import HengeCommands
+import Provisioning
 import Reactor
 import Settings
 package import TLS
@@ -45,6 +46,23 @@ package struct AccessFiles: Sendable {
             }
         }
 
+        /// The same with other paths for some files.
+        fileprivate func replacing(_ paths: [String: String]) -> Sources {
+            func replaced(_ path: String) -> String { paths[path] ?? path }
+            func replaced(identity: TLSIdentity) -> TLSIdentity {
+                var result = identity
+                (result.certificate, result.key) = (replaced(identity.certificate), replaced(identity.key))
+                result.clientAuthority = identity.clientAuthority.map(replaced(_:))
+                return result
+            }
+            var result = self
+            (result.users, result.tokens) = (users.map(replaced(_:)), tokens.map(replaced(_:)))
+            result.gateways = gateways.map(replaced(_:))
+            result.clientIdentity = clientIdentity.map(replaced(identity:))
+            result.adminIdentity = adminIdentity.map(replaced(identity:))
+            return result
+        }
+
         fileprivate func paths(of part: Part) -> [String?] {
             switch part {
             case .users: [users]
@@ -78,6 +96,9 @@ package struct AccessFiles: Sendable {
     package private(set) var certificates: TLSContext?
     /// Nil where the admin port speaks no TLS.
     package private(set) var adminCertificates: TLSContext?
+    /// Nil unless `henge setup` has installed this node.
+    private(set) var installed: InstalledFiles?
+    /// The files in use, which may be copies of `installed`.
     private var sources: Sources
     private var watched: [(part: Part, files: WatchedFiles)]
 
@@ -89,10 +110,28 @@ package struct AccessFiles: Sendable {
         for part in Part.allCases where part != .clientAuthority { self = try reading(part) }
     }
 
-    init(_ settings: NodeSettings, listener: DefaultListener?) throws(CommandError) {
-        var sources = Sources(settings)
+    init(_ settings: NodeSettings, listener: DefaultListener?, installed: InstalledFiles? = nil) throws(CommandError) {
+        var sources = Sources(settings).replacing(installed?.replacements ?? [:])
         sources.forbidsDefaultUser = listener == .behindLogin
         try self.init(sources)
+        self.installed = installed
+    }
+
+    /// Turns to the installed files or to their copies, whichever are newer now. Returns the paths that it has read.
+    mutating func use(_ files: InstalledFiles, _ settings: NodeSettings) throws(CommandError) -> [String] {
+        var next = self
+        (next.installed, next.sources) = (files, Sources(settings).replacing(files.replacements))
+        (next.sources.forbidsDefaultUser, next.sources.loginBytesMax) = (
+            sources.forbidsDefaultUser, sources.loginBytesMax
+        )
+        var read: [String] = []
+        for (index, (part, _)) in watched.enumerated() where next.sources.paths(of: part) != sources.paths(of: part) {
+            next.watched[index].files = WatchedFiles(next.sources.paths(of: part))
+            next = try next.reading(part)
+            read += next.sources.paths(of: part).prefix(1).compactMap { $0 }.filter { !read.contains($0) }
+        }
+        self = next
+        return read
     }
 
     /// Nil without a path.

@@ -5,10 +5,12 @@ import ClusterControl
 package import ClusterCore
 import Dispatch
 package import Encryption
+import FileChanges
 package import HengeCommands
 package import Logging
 package import NodeRuntime
 import Persistence
+import Provisioning
 import Release
 package import Settings
 import Synchronization
@@ -30,6 +32,8 @@ package final class RunningSettings: Sendable {
         var keyFile: KeyFileWatch
         /// See `LiveSettings.isIsolated`.
         var isIsolated: Bool
+        var bundleFiles: BundleFileWatch
+        var admitted = RevisionSurvey.Access.all
 
         /// Returns the keys whose values have changed, and those that wait for a restart.
         mutating func takeLive(from newer: ResolvedSettings) -> (taken: [String], waiting: [String]) {
@@ -73,7 +77,8 @@ package final class RunningSettings: Sendable {
                 access: plan.access,
                 settingsFiles: SettingsWatch(startingWith: resolved),
                 keyFile: KeyFileWatch(plan.settings.clusterKeyFile),
-                isIsolated: plan.configuration.live.isIsolated
+                isIsolated: plan.configuration.live.isIsolated,
+                bundleFiles: BundleFileWatch(plan.access.installed, settingsPath: resolved.flags.file)
             )
         )
         clientPlaces = plan.configuration.clientPlaces
@@ -111,7 +116,9 @@ package final class RunningSettings: Sendable {
     }
 
     /// Unusable files, certificates that expire soon, and settings that are not in effect yet.
-    private var fileWarnings: [String] { state.withLock { $0.access.warnings + $0.settingsFiles.warnings } }
+    private var fileWarnings: [String] {
+        state.withLock { $0.access.warnings + $0.settingsFiles.warnings + $0.bundleFiles.warnings }
+    }
 
     /// How many changed files cannot be used.
     package var unusableFileCount: Int {
@@ -163,7 +170,7 @@ package final class RunningSettings: Sendable {
     package func watchFiles(adoptedBy adopt: @escaping @Sendable (LiveSettings) -> Void) async {
         await poller.run { [self] in
             var next = state.withLock { $0 }
-            var adopted = next.access.adoptChanges()
+            var adopted = next.access.adoptChanges() + next.bundleFiles.poll(&next.access, next.settings)
             next.keyFile.poll()
             if let newer = next.settingsFiles.poll(next.resolved) {
                 if newer.isAppliedOnChange, !next.takeLive(from: newer).taken.isEmpty {
@@ -178,6 +185,46 @@ package final class RunningSettings: Sendable {
         }
     }
 
+    /// Nil unless `henge setup` has installed this node.
+    var installedFiles: InstalledFiles? { state.withLock { $0.access.installed } }
+
+    /// For a node that has not started yet. Returns its first settings.
+    func admitNobody() -> LiveSettings {
+        var next = state.withLock { $0 }
+        next.admitted = .nobody
+        return commit(next)
+    }
+
+    func admit(_ access: RevisionSurvey.Access, adoptedBy adopt: @escaping @Sendable (LiveSettings) -> Void) async {
+        await change(adoptedBy: adopt) { $0.admitted = access }
+    }
+
+    /// Adopts a member's newer files. Returns false if one could not be stored or used.
+    func take(
+        _ offers: [String: InstalledFiles.Offer],
+        adoptedBy adopt: @escaping @Sendable (LiveSettings) -> Void
+    ) async -> Bool {
+        await change(adoptedBy: adopt) { [poller] next in
+            let (read, isComplete) = next.bundleFiles.take(offers, &next.access, next.settings)
+            poller.noteAdoption(of: read)
+            return isComplete
+        }
+    }
+
+    private func change<Outcome: Sendable>(
+        adoptedBy adopt: @escaping @Sendable (LiveSettings) -> Void,
+        _ body: @escaping @Sendable (inout State) -> Outcome
+    ) async -> Outcome {
+        await withCheckedContinuation { continuation in
+            poller.queue.async { [self] in
+                var next = state.withLock { $0 }
+                let outcome = body(&next)
+                adopt(commit(next))
+                continuation.resume(returning: outcome)
+            }
+        }
+    }
+
     private func readAgain() throws(CommandError) -> Change {
         var next = state.withLock { $0 }
         next.settingsFiles = SettingsWatch(next.resolved)
@@ -185,7 +232,8 @@ package final class RunningSettings: Sendable {
         let first = next.resolved.takeFirstUsersFile(from: newer)
         if !first.isEmpty { next.settings.usersFile = newer.settings.usersFile }
         let (taken, waiting) = next.takeLive(from: newer)
-        next.access = try AccessFiles(next.settings, listener: defaultListener)
+        let installed = InstalledFiles(next.settings, settingsPath: next.resolved.flags.file) ?? next.access.installed
+        next.access = try AccessFiles(next.settings, listener: defaultListener, installed: installed)
         if !first.isEmpty, !next.isIsolated, !next.settings.isGateway { next.isIsolated = try isolates(next.settings) }
         // Nothing can fail from here on.
         next.settingsFiles.compare(next.resolved, with: newer)
@@ -212,11 +260,17 @@ package final class RunningSettings: Sendable {
 
     /// Puts a state into effect, except in the threads that get the result.
     private func commit(_ next: State) -> LiveSettings {
-        gate.adopt(next.access.tokens, certificates: next.access.adminCertificates)
+        gate.adopt(
+            next.access.tokens,
+            certificates: next.access.adminCertificates,
+            awaitsTokens: next.admitted == .nobody
+        )
         if next.settings.restrictsClients { gate.hideKeys() }
         writer.level = next.settings.logLevel.level
         var live = Self.live(next.settings, next.resolved, next.access)
         live.isIsolated = next.isIsolated
+        live.control.awaitsAccessFiles = next.admitted != .all
+        if next.admitted == .nobody { live.gatewayKeys = nil }
         state.withLock { [live] in
             $0 = next
             $0.commonSettings = live.control.commonSettings

@@ -8,6 +8,7 @@ package import Logging
 import Membership
 package import NodeRuntime
 package import Persistence
+import Provisioning
 import Reactor
 package import Settings
 
@@ -53,7 +54,8 @@ package struct StartPlan {
             let keyRing = try ClusterSecurity.keyRing(in: directory, given, logger)
             let used = given.isWitness ? given.reducedToWitness : given
             let secured = try ClusterSecurity.settings(used, keyRing, logger)
-            (settings, access) = try Self.readAccessFiles(secured, listener: defaultListener, logger)
+            let installed = InstalledFiles(secured, settingsPath: resolved.flags.file)
+            (settings, access) = try Self.readAccessFiles(secured, listener: defaultListener, installed, logger)
             // A witness follows the nodes whose file it shares.
             given.clusterListen = settings.clusterListen
             var live = RunningSettings.live(settings, resolved, access)
@@ -88,9 +90,10 @@ package struct StartPlan {
     private static func readAccessFiles(
         _ given: NodeSettings,
         listener: DefaultListener?,
+        _ installed: InstalledFiles?,
         _ logger: Logger
     ) throws(CommandError) -> (NodeSettings, AccessFiles) {
-        var (settings, access) = (given, try AccessFiles(given, listener: listener))
+        var (settings, access) = (given, try AccessFiles(given, listener: listener, installed: installed))
         settings.makeRoomForLogins(of: access.users?.loginBytes ?? 0)
         try access.limitLogins(to: settings.loginBytesMax)
         if case let bytes = settings.withheldBytes - given.withheldBytes, bytes > 0 {

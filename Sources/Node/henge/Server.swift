@@ -105,6 +105,7 @@ enum Server {
             notifier: notifier,
             logger: logger
         )
+        let bundles = BundleExchange(running, configuration: &configuration, isSuccessor: manifest?.routes != nil)
         let service = ServiceStatus(notifier: notifier, settings: settings)
         let events = EventLog(logger: logger, dataDirectory: settings.dataDirectory)
         let cluster = try starting { () throws(SystemError) in
@@ -136,6 +137,7 @@ enum Server {
             events: events,
             service: service,
             running: running,
+            bundles: bundles,
             memory: memory,
             restart: restart,
             saveSignal: saveSignal
@@ -154,6 +156,8 @@ enum Server {
             )
         }
         isStoreUnused = false
+        let bundleExchange = Task { await bundles.run(on: node) }
+        defer { bundleExchange.cancel() }
         let deletesWatch = Task { await deletesFile.removeWhenCarriedOut(node.shared.keptDeletes) }
         let own = OwnRestarts(
             node,

@@ -12,12 +12,17 @@ struct Installation {
         var node: String?
         /// The SHA-256 of each file as it was written, by its name in the bundle.
         var files: [String: String]
+        /// The files that were kept or are from an older bundle, with their revisions.
+        var olderFiles: [String: Int]?
         /// The group of a gateway's `ClientSocket`.
         var socketGroup: UInt32?
 
-        static func read(_ instance: Instance) throws -> Record? {
-            try Files.decoded(instance.recordPath, remedy: "remove it, and 'henge setup' asks about each file")
+        static func read(_ path: String) throws -> Record? {
+            try Files.decoded(path, remedy: "remove it, and 'henge setup' asks about each file")
         }
+
+        /// The revision of the newest bundle whose file was installed.
+        func revision(of file: SetupBundle.File) -> Int { olderFiles?[file.rawValue] ?? revision }
     }
 
     /// What happens to one file.
@@ -168,7 +173,19 @@ struct Installation {
                 step.action == .keep || step.isReformatted ? previous?.files[name] : step.content.sha256
             report(step)
         }
+        let revisions = steps.map { ($0.file.rawValue, revision(after: $0)) }
         record.revision = max(record.revision, previous?.revision ?? 0)
-        if record != previous { try Files.write(Files.json(record), to: instance.recordPath) }
+        let older = revisions.filter { $1 < record.revision }
+        record.olderFiles = older.isEmpty ? nil : Dictionary(uniqueKeysWithValues: older)
+        // The node reads the record; see `InstalledFiles`.
+        guard record != previous || !Files.has(instance.secret, instance.recordPath) else { return }
+        try Files.write(Files.json(record), to: instance.recordPath, instance.secret)
+    }
+
+    private func revision(after step: Step) -> Int {
+        let before = previous?.revision(of: step.file) ?? 0
+        if step.action == .keep { return before }
+        return previous?.files[step.file.rawValue] == step.content.sha256
+            ? max(before, record.revision) : record.revision
     }
 }

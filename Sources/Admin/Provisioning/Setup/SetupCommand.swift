@@ -11,6 +11,7 @@ struct SetupCommand: ContextCommand {
         discussion: """
             Installs the files in /etc/henge, enables the package's unit, and waits until the node or gateway serves. A \
             running one is reloaded, and restarted in place if a setting needs that. The command can be repeated.
+            The other members take a newer bundle's users, tokens, gateway keys and certificate from this node.
 
             An application's gateway gets the unix socket APP.client.sock for the members of one group, and a TCP port \
             that needs the application's password. The command prints both addresses.
@@ -91,6 +92,13 @@ struct SetupCommand: ContextCommand {
             if wasRunning { try await activation.reload(hasNewKey: hasNewKey) }
             if !detach { try await activation.waitUntilServing() }
         }
+        if !dryRun, let text = try? TextFile.read(instance.settingsPath),
+            let settings = try? instance.settings(text, on: context.host),
+            let files = InstalledFiles(settings, settingsPath: instance.settingsPath),
+            let warning = files.outdatedWarning(revision: bundle.manifest.revision)
+        {
+            context.remark("warning: \(warning)")
+        }
         context.output(advice.map { PlainText.safe($0) + "\n" }.joined())
         return .done
     }
@@ -130,7 +138,7 @@ struct SetupCommand: ContextCommand {
         seconds: Int,
         _ context: CommandContext
     ) throws -> (Installation, Activation?) {
-        let previous = try Installation.Record.read(instance)
+        let previous = try Installation.Record.read(instance.recordPath)
         let isForeign = previous.map { $0.cluster != bundle.manifest.cluster } ?? false
         let local = isForeign ? nil : try localNode(of: bundle, previous: previous?.node, context)
         let socket = try ClientSocket(
