@@ -144,39 +144,51 @@ struct KeyRingCommand: ParsableCommand {
 
                 Key files are not changed. A new node, or one that has lost its data directory, needs the new key, which \
                 'henge keyring export' prints.
+
+                With a file, it rotates to that key and removes all others, and fails if it has to keep one.
                 """
         )
 
+        @Argument(help: "a file that contains the new key in base64", completion: .file()) var file: String?
         @OptionGroup var client: ClientOptions
         @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
 
         func run(in context: CommandContext) async throws -> ExitStatus {
+            let key = try file.map { try ClusterKeyText.read($0, context.readFile($0, ClusterKeyText.fileBytesMax)) }
             let asked = try client.admin(in: context)
             let before = try await asked.keyRing()
             guard let old = before.keys.first else { throw CommandError(.failed, "the node reported no keys") }
             func say(_ line: String) { if output == .table { context.output(line + "\n") } }
 
-            var report = try await asked.changeKeys("install")
-            report = try await wait(asked, context) { $0.keys.count > before.keys.count ? [] : [$0.node] }
-            guard let new = report.keys.first(where: { !before.keys.contains($0) }) else {
-                throw CommandError(.failed, "the node did not report a new key")
+            func newKey(in report: KeyRingReport) -> String? {
+                report.keys.first { key?.id.description == $0 || (key == nil && !before.keys.contains($0)) }
             }
+            var report = try await asked.changeKeys("install", key: key.map { ClusterKeyText.text(of: $0) })
+            report = try await wait(asked, context) { newKey(in: $0) == nil ? [$0.node] : [] }
+            guard let new = newKey(in: report) else { throw CommandError(.failed, "the node did not report a new key") }
             say("installing key \(new)")
             _ = try await wait(asked, context) { $0.lacking(new, livingOnly: true) }
             _ = try await asked.changeKeys("use", id: new)
             say("encrypting with key \(new)")
-            KeyRingCommand.warnOfNewNodes(needing: new, context)
+            if key == nil { KeyRingCommand.warnOfNewNodes(needing: new, context) }
             report = try await wait(asked, context) { $0.encryptingOtherwise(than: new, livingOnly: true) }
             let away = report.encryptingOtherwise(than: new, livingOnly: false)
-            if away.isEmpty {
-                _ = try await asked.changeKeys("remove", id: old)
-                say("removing key \(old)")
-                report = try await wait(asked, context) { report in
-                    report.members.filter { $0.keys?.contains(old) == true }.map(\.name)
+            let names = away.map(PlainText.safe).joined(separator: ", ")
+            for old in key == nil ? [old] : before.keys.filter({ $0 != new }) {
+                if away.isEmpty {
+                    _ = try await asked.changeKeys("remove", id: old)
+                    say("removing key \(old)")
+                    report = try await wait(asked, context) { report in
+                        report.members.filter { $0.keys?.contains(old) == true }.map(\.name)
+                    }
+                } else if key == nil {
+                    say("keeping key \(old), needed by \(names) to rejoin; remove it once all nodes have key \(new)")
+                } else {
+                    throw CommandError(
+                        .failed,
+                        "key \(old) is still valid, because \(names) would need it to rejoin: start or forget them, and run this again"
+                    )
                 }
-            } else {
-                let names = away.map(PlainText.safe).joined(separator: ", ")
-                say("keeping key \(old), needed by \(names) to rejoin; remove it once all nodes have key \(new)")
             }
             try KeyRingCommand.show(report, output, context)
             return .done

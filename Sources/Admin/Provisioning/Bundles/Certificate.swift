@@ -23,6 +23,13 @@ final class Certificate {
         self.pointer = pointer
     }
 
+    /// Reads all certificates of a text.
+    static func all(pem: String, name: String) throws -> [Certificate] {
+        let start = "-----BEGIN CERTIFICATE-----"
+        let found = try pem.ranges(of: start).map { try Certificate(pem: String(pem[$0.lowerBound...]), name: name) }
+        return try found.isEmpty ? [Certificate(pem: pem, name: name)] : found
+    }
+
     /// Makes a certificate. It is valid from yesterday on, for hosts whose clocks are behind.
     init(name: String, _ purpose: Purpose, key: PrivateKey, signedBy signer: PrivateKey, days: Int) throws {
         guard let pointer = X509_new() else { throw PEM.failure("make a certificate") }
@@ -73,6 +80,13 @@ final class Certificate {
     var expiry: Int {
         var end = tm()
         return ASN1_TIME_to_tm(X509_get0_notAfter(pointer), &end) == 1 ? timegm(&end) : 0
+    }
+
+    /// The common name of its subject; empty if it has none.
+    var name: String {
+        var text = [CChar](repeating: 0, count: 256)
+        let count = X509_NAME_get_text_by_NID(X509_get_subject_name(pointer), NID_commonName, &text, Int32(text.count))
+        return String(decoding: text.prefix(Int(max(0, count))).map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
     func isSigned(by key: PrivateKey) -> Bool { X509_verify(pointer, key.pointer) == 1 }

@@ -11,10 +11,10 @@ import Settings
 /// Its files are the source of the bundles, and operators may edit them. A change touches only the lines that it concerns,
 /// and never a settings file.
 struct ClusterDirectory {
-    private typealias File = SetupBundle.File
+    typealias File = SetupBundle.File
 
     static let tokenName = "admin.token"
-    private static let authorityKeyName = "ca.key"
+    static let authorityKeyName = "ca.key"
     private static let (certificateDays, authorityDays) = (730, 3650)
 
     let path: String
@@ -24,6 +24,7 @@ struct ClusterDirectory {
     /// The files to write, by their paths in the directory.
     private var changed: [String: String] = [:]
     private var removedApplications: [String] = []
+    private var removedFiles: [String] = []
 
     /// Reads the directory, or prepares a new cluster if it has none. It need not exist yet.
     ///
@@ -98,25 +99,21 @@ struct ClusterDirectory {
         ]
     }
 
+    /// False if the operator has put a certificate of another CA there.
+    func hasOwnCertificate() throws -> Bool {
+        try isNew || !Files.exists("\(path)/\(File.certificate.rawValue)")
+            || certificate(.certificate).isSigned(by: signer())
+    }
+
     /// Gives the nodes a new key, and a certificate for all their names.
-    ///
-    /// - Returns: false if the operator has put a certificate of another CA there, which stays.
-    mutating func issueCertificate() throws -> Bool {
-        let signer = try PrivateKey(pem: read(Self.authorityKeyName), name: "\(path)/\(Self.authorityKeyName)")
-        let hasCertificate = !isNew && Files.exists("\(path)/\(File.certificate.rawValue)")
-        if hasCertificate, try !certificate(.certificate).isSigned(by: signer) { return false }
+    mutating func issueCertificate() throws {
+        let (signer, key) = (try signer(), try PrivateKey())
+        let present = try isNew ? nil : authorities().first { $0.isSigned(by: signer) } ?? certificate(.authority)
+        try present?.require(signer)
+        let lasting = present.flatMap { $0.expiry < time(nil) + 2 * Self.certificateDays * 86_400 ? nil : $0 }
         // The CA keeps its name and key, so clients can trust its previous certificate until that expires.
-        if try isNew || certificate(.authority).expiry < time(nil) + 2 * Self.certificateDays * 86_400 {
-            changed[File.authority.rawValue] = try Certificate(
-                name: "\(inventory.name) CA",
-                .authority,
-                key: signer,
-                signedBy: signer,
-                days: Self.authorityDays
-            ).pem()
-        }
-        let (authority, key) = (try certificate(.authority), try PrivateKey())
-        try authority.require(signer)
+        let authority = try lasting ?? Self.authority(named: present?.name ?? authorityName, key: signer)
+        if lasting == nil { try trust(authority) { $0 == authority.name } }
         let issued = try Certificate(
             name: inventory.name,
             .server(hosts: inventory.certifiedNames, issuer: authority),
@@ -125,8 +122,35 @@ struct ClusterDirectory {
             days: Self.certificateDays
         )
         changed[File.certificate.rawValue] = try issued.pem() + key.pem()
-        return true
     }
+
+    /// The name of the first CA. Those of its successors begin with it.
+    var authorityName: String { "\(inventory.name) CA" }
+
+    static func authority(named name: String, key: PrivateKey) throws -> Certificate {
+        try Certificate(name: name, .authority, key: key, signedBy: key, days: authorityDays)
+    }
+
+    /// Adds a CA to `ca.pem`.
+    mutating func trust(_ authority: Certificate, replacing isReplaced: (_ name: String) -> Bool) throws {
+        let kept = try isNew ? [] : authorities().filter { !isReplaced($0.name) }
+        changed[File.authority.rawValue] = try (kept + [authority]).map { try $0.pem() }.joined()
+    }
+
+    private func authorities() throws -> [Certificate] {
+        try Certificate.all(pem: read(File.authority.rawValue), name: "\(path)/\(File.authority.rawValue)")
+    }
+
+    private func signer() throws -> PrivateKey {
+        try PrivateKey(pem: read(Self.authorityKeyName), name: "\(path)/\(Self.authorityKeyName)")
+    }
+
+    /// See `Inventory.leakedKeys`.
+    mutating func noteLeak(of keys: [String]?) { inventory.leakedKeys = keys }
+
+    mutating func write(_ text: String, to name: String) { changed[name] = text }
+
+    mutating func remove(file name: String) { removedFiles.append(name) }
 
     mutating func add(application name: String) throws {
         // An interrupted run may have left the application's lines. Any others are the operator's.
@@ -199,6 +223,7 @@ struct ClusterDirectory {
             try Files.remove("\(path)/\(SetupBundle.fileName(application: application))")
             try Files.remove("\(path)/apps/\(application)")
         }
+        for name in removedFiles { try Files.remove("\(path)/\(name)") }
         return bundles
     }
 
@@ -228,17 +253,17 @@ struct ClusterDirectory {
             + own.map { $0 + "\n" }.joined()
     }
 
-    private static func name(_ file: File, of application: String?) -> String {
+    static func name(_ file: File, of application: String?) -> String {
         guard let application, file != .authority, file != .users else { return file.rawValue }
         return "apps/\(application)/\(file.rawValue)"
     }
 
-    private static func newKey() -> ClusterKey {
+    static func newKey() -> ClusterKey {
         var random = SystemRandomNumberGenerator()
         return ClusterKey(using: &random)
     }
 
-    private func read(_ name: String) throws -> String {
+    func read(_ name: String) throws -> String {
         if let text = changed[name] { return text }
         guard try Files.bytes("\(path)/\(name)") != nil else {
             throw CommandError(.usage, "\(path)/\(name) is missing: restore it; nothing was changed")
@@ -255,7 +280,7 @@ struct ClusterDirectory {
         return lines.last == "" ? lines.dropLast() : lines
     }
 
-    private mutating func replaceLines(
+    mutating func replaceLines(
         of file: File,
         with added: [String],
         where isReplaced: (_ fields: [Substring]) -> Bool

@@ -63,6 +63,12 @@ struct InitCommand: ContextCommand {
     @Flag(help: "issue a new certificate for the nodes, valid for two years; clients keep their CA certificate")
     var renew = false
     @Option(
+        help: ArgumentHelp(
+            "replace the keys and the CA of a leaked node.bundle in two steps, without an interruption",
+            valueName: "STEP"
+        )
+    ) var revoke: Revocation?
+    @Option(
         name: .shortAndLong,
         help: ArgumentHelp(
             "the cluster's directory; defaults to the working directory if it is one, otherwise to '\(defaultDirectory)'",
@@ -93,7 +99,9 @@ struct InitCommand: ContextCommand {
         let path =
             directory ?? (Files.exists("node.toml") && Files.exists(Inventory.fileName) ? "." : Self.defaultDirectory)
         if !Files.exists("\(path)/\(Inventory.fileName)") {
-            guard !hosts.isEmpty || group != nil, removedHosts.isEmpty, removedApplications.isEmpty, !renew else {
+            guard !hosts.isEmpty || group != nil, removedHosts.isEmpty, removedApplications.isEmpty, !renew,
+                revoke == nil
+            else {
                 throw CommandError(
                     .usage,
                     """
@@ -112,12 +120,15 @@ struct InitCommand: ContextCommand {
             let before = cluster.inventory
             try cluster.apply(change)
             let hasNewNames = cluster.isNew || Set(cluster.inventory.certifiedNames) != Set(before.certifiedNames)
-            if try (renew || hasNewNames) && !cluster.issueCertificate() {
+            if renew || hasNewNames, try cluster.hasOwnCertificate() {
+                try cluster.issueCertificate()
+            } else if renew || hasNewNames {
                 let problem = "\(path)/node.pem is from another CA: replace it yourself, or remove it and pass --renew"
                 if renew || !tlsNames.isEmpty { throw CommandError(.refused, problem) }
                 context.remark("warning: \(problem)")
             }
             for name in removedApplications { try cluster.remove(application: name) }
+            try revoke?.carryOut(in: &cluster)
             for name in applications where !cluster.inventory.applications.contains(name) {
                 try cluster.add(application: name)
             }
@@ -196,10 +207,12 @@ struct InitCommand: ContextCommand {
             ]
         }
         if bundles.count == 1 { lines += ["", "No client can log in until you add an application with --app NAME."] }
-        lines += [
-            "",
-            hasChanged ? "Next, copy these bundles from \(path) and run:" : "No bundle has changed. To install them:",
-        ]
+        let instructions = try revoke?.instructions(hasOwnAuthority: cluster.hasOwnCertificate())
+        lines +=
+            [""] + (instructions?.before ?? []) + [
+                hasChanged
+                    ? "Next, copy these bundles from \(path) and run:" : "No bundle has changed. To install them:"
+            ]
         for (bundle, isNew) in bundles where isNew || !hasChanged {
             if let name = bundle.manifest.application {
                 lines.append("  sudo henge setup \(bundle.fileName)    # on each host of \(name)")
@@ -216,7 +229,10 @@ struct InitCommand: ContextCommand {
         for name in removedApplications {
             lines.append("  sudo systemctl disable --now henge-gateway@\(name)    # on each host of \(name)")
         }
-        return lines
+        if revoke == nil, cluster.inventory.leakedKeys != nil {
+            lines += ["", "A leaked bundle is still valid in part, until you run 'henge init --revoke finish'."]
+        }
+        return lines + (instructions?.after ?? [])
     }
 
     private static func date(_ unixSeconds: Int) -> String {

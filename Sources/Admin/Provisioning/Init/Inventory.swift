@@ -33,6 +33,8 @@ struct Inventory: Codable, Equatable {
     /// The seeds that each settings file had when `seeds` last changed, by its path in the directory. Its bundle gets `seeds`
     /// instead, until the operator gives the file others.
     var outdatedSeeds: [String: [String]]?
+    /// The SHA-256 of each gateway key that a `Revocation` is to remove; nil unless one is in progress.
+    var leakedKeys: [String]?
 
     init(port: Int) {
         (name, self.port) = ("henge-" + [UInt8].random(6).hexadecimal, port)
