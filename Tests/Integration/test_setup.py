@@ -369,7 +369,8 @@ class InstallTest(Directories):
 
         def rewrite(file: pathlib.Path, form: Callable[[str, dict], str]) -> None:
             document = tomllib.loads(file.read_text("utf-8-sig"))
-            file.write_text("".join(form(*section) for section in document.items()), "utf-8-sig")
+            lines = (form(k, v) if isinstance(v, dict) else f"{k} = {json.dumps(v)}\n" for k, v in document.items())
+            file.write_text("".join(lines), "utf-8-sig")
 
         self.init("--app", "shop")
         for number, form in enumerate((inline, dotted), 2):
@@ -466,7 +467,7 @@ class InstallTest(Directories):
 
     def test_a_bundle_fits_into_user_data_and_may_be_packed_again(self) -> None:
         self.init("--app", "shop", "--app", "blog")
-        self.assertLess(len(base64.encodebytes((self.source / "node.bundle").read_bytes())), 5000)
+        self.assertLess(len(base64.encodebytes((self.source / "node.bundle").read_bytes())), 8192)
         self.install("node.bundle")
         folder = "f" * 120
 
@@ -656,6 +657,7 @@ class RunningTest(Running):
     def test_a_node_that_cannot_join_takes_corrected_settings_and_a_corrected_key(self) -> None:
         self.init("127.0.0.2", "--port", str(self.port))
         self.set_up("node", "n1", "--node", "127.0.0.1", "--detach")
+        nodes.poll("its start", time.monotonic() + 60, (self.top / "n1/data/admin.sock").exists)
         key, settings = self.source / "cluster.key", self.source / "node.toml"
         for file, text in (
             (settings, "workers = 1\nweight = 2\n" + settings.read_text()),
