@@ -24,9 +24,19 @@ from test_setup import applications
 
 INSTALL = "docs/install.md"
 THREE_MACHINES, CHANGE, WITHOUT_ROOT = "Install on three machines", "Change the cluster", "Run without root"
+GROUP = "Run an autoscaling group"
 # The heading of each block that is run here. test_package.py checks that none is left out.
-HEADINGS = (*[THREE_MACHINES] * 4, CHANGE, WITHOUT_ROOT)
+HEADINGS = (*[THREE_MACHINES] * 4, CHANGE, *[GROUP] * 3, WITHOUT_ROOT)
 NAMES = ("cache1", "cache2", "cache3", "cache4", "web")
+# Stands in for the secret store's client. As a function, it takes precedence over one that is installed.
+SECRET_STORE = """aws() {
+    case $2 in
+        create-secret) cp "${6#fileb://}" /srv/secret ;;
+        get-secret-value) base64 -w0 /srv/secret; echo ;;
+        *) return 2 ;;
+    esac
+}
+"""
 
 
 def commands(heading: str) -> list[str]:
@@ -183,6 +193,48 @@ class HostsTest(ClusterTest):
         self.shell(web, "apt-get purge -y henge")
         self.assertEqual(web.said("systemctl", "list-units", "--no-legend", "--state=active", "henge*.service"), "")
         self.assertEqual(web.said("find", "/etc/systemd/system", "/etc/tmpfiles.d", "-name", "henge*"), "")
+
+    @support.long
+    def test_an_autoscaling_group_scales_out_and_in_under_load_without_a_miss(self) -> None:
+        machines = [self.machine(name) for name in ("i-1f3a", "i-2c07", "i-39b4", "i-4e55", "web")]
+        caches, web = machines[:4], machines[4]
+        self.addCleanup(Wire(machines).close)
+        init, user_data, scale_in = (SECRET_STORE + text for text in commands(GROUP))
+        install, _, _, set_up_shop = commands(THREE_MACHINES)
+        package = self.package()
+        for machine in machines:
+            shutil.copy(package, machine.root / "srv/operator")
+            (machine.root / "etc/host.conf").write_text("multi on\n")
+        self.on_all(machines, install)
+        said = self.shell(web, init)
+        group = applications(said)["shop"]["servers"].partition(":")[0]
+
+        def publish(*numbers: int) -> None:
+            for machine in machines:
+                records = "".join(f"{NETWORK}{number} {group}\n" for number in numbers)
+                (machine.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {machine.name}\n{records}")
+
+        for machine in caches:
+            shutil.copy(web.root / "srv/secret", machine.root / "srv")
+        publish(1, 2, 3)
+        self.on_all(caches[:3], user_data)
+        self.shell(web, f"cd henge-cluster; export SUDO_GID=65534\n{set_up_shop}")
+        # The application's TLS connection goes to a machine that stays.
+        publish(2, 3)
+        shop = self.start_application(web, "shop", said)
+
+        # The launch template's bundle becomes outdated.
+        self.shell(web, "henge init --renew")
+        shutil.copy(web.root / "srv/operator/henge-cluster/node.bundle", caches[0].root / "srv/operator")
+        self.shell(caches[0], "henge setup node.bundle")
+        publish(1, 2, 3, 4)
+        self.assertIn("the node uses the cluster's node.pem", self.shell(caches[3], user_data))
+        self.shell(caches[3], "henge status --wait --nodes 4 --timeout 3m")
+        self.shell(caches[0], scale_in)
+        self.shell(caches[0], "systemctl stop henge")
+        publish(2, 3, 4)
+        self.shell(caches[3], "henge status --wait --nodes 3 --timeout 3m")
+        self.finish_application("shop", shop)
 
     @support.long
     def test_an_ordinary_user_runs_a_cluster_in_directories(self) -> None:
