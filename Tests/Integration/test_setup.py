@@ -176,8 +176,11 @@ class InitTest(Directories):
         for text in (files["node.toml"], members(self.source / "shop.bundle")["gateway.toml"]):
             self.assertIn(b'seeds = ["cache1:11212", "cache3:11212", "cache4:11212"]\n', text)
         self.assertFalse(self.verify("cache2"))
-        printed = applications(self.henge("init", "--app", "wiki"))
-        self.assertEqual(printed["shop"]["password"], applications(first)["shop"]["password"])
+        password = applications(first)["shop"]["password"]
+        (self.source / "apps/shop/password").write_text(f"\n {password} \r\n \n")
+        said = self.henge("init", "--app", "wiki")
+        printed = applications(said)
+        self.assertIn(f"  password   {password}\n", said)
         self.assertEqual(printed["wiki"]["gateway"], "127.0.0.1:11225", "the port of blog is not reused")
 
     def test_seeds_that_the_operator_has_written_last_until_the_next_change_of_the_seeds(self) -> None:
@@ -290,9 +293,12 @@ class InitTest(Directories):
             ("node.toml", ""),
             ("node.toml", re.sub(r"users-file.*", "", (self.source / "node.toml").read_text())),
             ("node.toml", re.sub(r"\nkey-file.*", "", (self.source / "node.toml").read_text())),
+            ("node.toml", 'cluster.name = ""'),
             ("users", "x"),
+            ("tokens", ""),
             ("cluster.key", None),
             ("cluster.json", "{"),
+            ("cluster.json", re.sub(r"henge-\w+", "", (self.source / "cluster.json").read_text())),
         ):
             file, good = self.source / name, (self.source / name).read_bytes()
             file.unlink() if damaged is None else file.write_text(damaged)

@@ -112,10 +112,17 @@ enum Files {
     /// - Parameter remedy: what to do about a damaged file.
     static func decoded<Value: Decodable>(_ path: String, remedy: String) throws -> Value? {
         guard let bytes = try bytes(path) else { return nil }
-        guard let value = try? JSONDecoder().decode(Value.self, from: Data(bytes)) else {
-            throw CommandError(.usage, "\(path) is damaged: \(remedy)")
+        let cause: String
+        do {
+            return try JSONDecoder().decode(Value.self, from: Data(bytes))
+        } catch DecodingError.keyNotFound(let key, _) {
+            cause = "it lacks '\(key.stringValue)'"
+        } catch DecodingError.typeMismatch(_, let place), DecodingError.valueNotFound(_, let place) {
+            cause = "'\(place.codingPath.first?.stringValue ?? "")' has a value of the wrong type"
+        } catch {
+            cause = "it is not valid JSON"
         }
-        return value
+        throw CommandError(.usage, "\(path) is damaged: \(cause); \(remedy)")
     }
 
     private static func reporting<Result>(_ status: ExitStatus, _ body: () throws -> Result) throws -> Result {

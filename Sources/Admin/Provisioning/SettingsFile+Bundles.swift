@@ -9,7 +9,11 @@ extension SettingsFile {
     func resolved(isGateway: Bool, host: HostFacts = anyHost) throws -> NodeSettings {
         var layers = SettingsLayers(host: host)
         (layers.file, layers.isGateway) = (self, isGateway)
-        return try layers.resolve().settings
+        do {
+            return try layers.resolve().settings
+        } catch {
+            throw error.description.hasPrefix(name) ? error : SettingsError("\(name): \(error)")
+        }
     }
 
     /// The complete file for a bundle or a host.

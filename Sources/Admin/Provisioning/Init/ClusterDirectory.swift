@@ -51,7 +51,7 @@ struct ClusterDirectory {
     var isNew: Bool { saved == nil }
 
     func password(of application: String) throws -> String {
-        try read("apps/\(application)/password").filter { !$0.isNewline }
+        try read("apps/\(application)/password").trimmed
     }
 
     func certificateExpiry() throws -> Int { try certificate(.certificate).expiry }
@@ -268,7 +268,15 @@ struct ClusterDirectory {
         guard try Files.bytes("\(path)/\(name)") != nil else {
             throw CommandError(.usage, "\(path)/\(name) is missing: restore it; nothing was changed")
         }
-        return try TextFile.read("\(path)/\(name)")
+        let text = try TextFile.read("\(path)/\(name)")
+        // A failed copy would otherwise lock everybody out of all nodes.
+        guard !text.isEmpty || ![File.users, .tokens, .gateways].contains(where: { $0.rawValue == name }) else {
+            throw CommandError(
+                .usage,
+                "\(path)/\(name) is empty: restore it, or write a comment into it if that is intended"
+            )
+        }
+        return text
     }
 
     private func certificate(_ file: File) throws -> Certificate {
@@ -287,5 +295,11 @@ struct ClusterDirectory {
     ) throws {
         let kept = try lines(of: file).filter { !isReplaced(AccessLine.fields($0)) }.map(String.init)
         changed[file.rawValue] = (kept + added).joined(separator: "\n") + "\n"
+    }
+}
+
+extension String {
+    fileprivate var trimmed: String {
+        String(drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed())
     }
 }

@@ -65,6 +65,7 @@ struct Inventory: Codable, Equatable {
         guard Self.portRange.contains(port), (0...Int(UInt16.max)).contains(gatewaysMade),
             (0..<1 << 40).contains(revision)
         else { throw CommandError(.usage, "\(Self.fileName) has a number that is out of range: restore the file") }
+        if name.isEmpty { throw CommandError(.usage, "\(Self.fileName) has an empty name: restore the file") }
         for node in nodes { _ = try Names.host(node) }
         _ = try (group.map(Names.group), tlsNames?.map(Names.tlsName))
         for application in applications { try Names.checkApplication(application) }
