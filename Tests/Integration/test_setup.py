@@ -211,6 +211,7 @@ class InitTest(Directories):
         def installed(*arguments: str) -> tuple[str | None, list[str]]:
             self.assertNotIn("warning", self.install("node.bundle", *arguments))
             settings = tomllib.loads((self.host / "henge.toml").read_text())
+            self.assertEqual(settings["cluster"]["forget-after"], "1h")
             return settings.get("name"), settings["cluster"]["seeds"]
 
         self.henge("init", "192.0.2.1", "--app", "shop")

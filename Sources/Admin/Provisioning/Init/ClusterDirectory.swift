@@ -82,6 +82,9 @@ struct ClusterDirectory {
         if inventory.outdatedSeeds?[Self.settingsName(of: application)] == Self.seeds(of: given) {
             file.set("cluster.seeds", to: .list(inventory.seeds))
         }
+        if application == nil, inventory.group != nil, !file.has("cluster.forget-after") {
+            file.set("cluster.forget-after", to: .string(Inventory.forgetAfter))
+        }
     }
 
     private mutating func create() throws {

@@ -6,6 +6,8 @@ import Settings
 struct Inventory: Codable, Equatable {
     static let fileName = "cluster.json"
     static let defaultPort = 11211
+    /// `cluster.forget-after` in a group, unless the settings have another value.
+    static let forgetAfter = "1h"
     /// The limit leaves room for the gateways' ports.
     static let portRange = 1...64_000
     /// Limits the nodes and the TLS names together. Their certificate must fit into a TLS handshake.
@@ -140,6 +142,7 @@ struct Inventory: Codable, Equatable {
         let any = isIPv6 ? "::" : "0.0.0.0"
         // Nodes on loopback share a machine.
         let memory = hosts.allSatisfy(Names.isLoopback) ? "64MiB" : "50%"
+        let forgetting = group == nil ? "" : "forget-after = \"\(Self.forgetAfter)\"\n"
         return """
             # Settings of all nodes. 'henge config sample' explains every setting.
             \(Self.seedsComment)
@@ -155,7 +158,7 @@ struct Inventory: Codable, Equatable {
             name = "\(name)"
             listen = "\(address(any, Self.clusterOffset))"
             seeds = \(SettingValue.list(seeds).toml)
-            key-file = "\(File.clusterKey.rawValue)"
+            \(forgetting)key-file = "\(File.clusterKey.rawValue)"
             gateways-file = "\(File.gateways.rawValue)"
 
             [store]
