@@ -86,7 +86,7 @@ class ApiTest(ClusterTest):
             self.nodes.start(name)
         self.nodes.wait_ready()
         self.nodes.wait_settled()
-        for step in (self.items, self.traffic, self.tenants, self.keys, self.drains, self.feed, self.loss):
+        for step in (self.items, self.traffic, self.tenants, self.keys, self.apps, self.drains, self.feed, self.loss):
             step()
         for name in ("access", "status", "settings", "figures", "doctor", "settings/compare", "reload", "brake/release"):
             self.ask(name)
@@ -101,6 +101,17 @@ class ApiTest(ClusterTest):
         # test_bridge.py has the routes of a bridge.
         self.ask("bridge", status=409)
         self.assertEqual(self.answered, {path for path in API["paths"] if not path.startswith("/v1/bridge")})
+
+    def apps(self) -> None:
+        added = {"name": "news", "user": "news news read -", "gatewayKey": f"news news read {'A' * 43}="}
+        taken = {field: text.replace("news", "shop") for field, text in added.items()}
+        self.assertIn("have a user or tenant shop", self.ask("apps/add", taken, status=409)["detail"])
+        self.ask("apps/add", added | {"user": "news shop read -"}, status=400)
+        self.assertEqual(self.ask("apps/add", added | {"sessions": "sid:"})["application"]["state"], "active")
+        self.assertEqual(self.ask("apps/set", {"name": "news", "reserve": "20%"})["application"]["share"], 0.2)
+        self.assertEqual([each["name"] for each in self.ask("apps")["applications"]], ["news"])
+        self.ask("apps/export")
+        self.assertEqual(self.ask("apps/remove", {"name": "news"})["application"]["state"], "removed")
 
     def items(self) -> None:
         value = bytes(range(256)) * 3000

@@ -74,7 +74,7 @@ import Testing
         let peer = try TestPeer(on: EventLoop(), keyRing: randomKeyRing())
         let (shared, material) = (peer.node.shared, [UInt8](repeating: 3, count: GatewayKey.bytes))
         let key = try GatewayKey(name: "web", tenants: "*", rights: "read,write,flush,list", material: material)
-        shared.gateways.adopt(try GatewayKeys(key.line))
+        shared.gateways.adopt([key])
         let ring = KeyRing(try #require(ClusterKey(material: material)))
         var encryptor = LinkEncryptor(.caller, ring: ring, clusterName: TestNode.clusterName, secret: material)
         let connection = try TestConnection(to: peer.endpoint)

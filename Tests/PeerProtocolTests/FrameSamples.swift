@@ -123,6 +123,8 @@ enum FrameSamples {
             .health(health),
             .outageQuery(askedAt: Instant(nanoseconds: random.next())),
             .outageAnswer(outageAnswer(&random)),
+            .applications(ApplicationList([ApplicationRecord(takingOver: "shop")]), wantsConfirmation: true),
+            .applicationsConfirmed(digest: random.next()),
             .readRequest(readRequest(&random)),
             .readPermit(
                 ReadPermit(

@@ -212,6 +212,7 @@ package struct AdminRouter: Sendable {
             var id: String?
             var key: String?
             var tenant: String?
+            var name: String?
             var force: Bool?
             var all: Bool?
             var dryRun: Bool?
@@ -245,8 +246,9 @@ package struct AdminRouter: Sendable {
         /// Describes the request: its path, and the node, cluster key or tenant that it names. Never an item.
         var subject: String {
             let named = route.isAboutValue ? nil : try? body()
-            let name = (named?.node ?? named?.id ?? named?.tenant).map { " " + $0.prefix(63) } ?? ""
-            return route.rawValue.replacing("/v1/", with: "") + name
+            let name = (named?.node ?? named?.id ?? named?.tenant ?? named?.name).map { " " + $0.prefix(63) } ?? ""
+            let isTrial = named?.name != nil && named?.dryRun == true
+            return route.rawValue.replacing("/v1/", with: "") + name + (isTrial ? " (dry run)" : "")
         }
 
         var isForced: Bool { (try? body().force) ?? false }
@@ -367,6 +369,13 @@ package struct AdminRouter: Sendable {
         }
     }
 
+    private var applications: any ApplicationAdministration {
+        get throws(AdministrationError) {
+            if let node = administration as? any ApplicationAdministration { return node }
+            throw .refused(check: "application", detail: "this process has no applications; ask a node with -n HOST")
+        }
+    }
+
     private var bridge: any BridgeAdministration {
         get throws(AdministrationError) {
             if let bridge = administration as? any BridgeAdministration { return bridge }
@@ -451,6 +460,11 @@ package struct AdminRouter: Sendable {
         case .upgradeHold: return Self.json(try await node.upgrade(.hold))
         case .upgradeResume: return Self.json(try await node.upgrade(.resume))
         case .keyringInstall: return Self.json(try await node.change(.install(material: try call.body().key)))
+        case .apps: return Self.json(try await applications.applications())
+        case .appsAdd: return Self.json(try await applications.change(.add, try call.decoded()))
+        case .appsSet: return Self.json(try await applications.change(.set, try call.decoded()))
+        case .appsRemove: return Self.json(try await applications.change(.remove, try call.decoded()))
+        case .appsExport: return Self.json(try await applications.exportApplications())
         case .keyringExport: return Self.json(try await node.exportKey())
         case .keyringUse: return Self.json(try await node.change(.use(id: try call.named(\.id), force: call.isForced)))
         case .keyringRemove:

@@ -24,6 +24,9 @@ struct RequestShape {
         case .restart: fields = ["node", "all", "dryRun", "force"]
         case .keyringInstall: fields = ["key"]
         case .keyringUse, .keyringRemove: fields = ["id", "force"]
+        case .appsAdd: fields = ["name", "user", "gatewayKey", "port", "sessions", "reserve", "dryRun"]
+        case .appsSet: fields = ["name", "sessions", "reserve"]
+        case .appsRemove: fields = ["name", "dryRun"]
         case .bridgeStep:
             fields = ["step", "force", "allowShortConnections", "allowLoss", "ignore", "allowItems", "flush"]
         case .bridgeKeys: fields = ["cursor"]

@@ -48,6 +48,11 @@ enum Route: String, CaseIterable {
     case keyringUse = "/v1/keyring/use"
     case keyringRemove = "/v1/keyring/remove"
     case keyringExport = "/v1/keyring/export"
+    case apps = "/v1/apps"
+    case appsAdd = "/v1/apps/add"
+    case appsSet = "/v1/apps/set"
+    case appsRemove = "/v1/apps/remove"
+    case appsExport = "/v1/apps/export"
     case bridge = "/v1/bridge"
     case bridgeStep = "/v1/bridge/step"
     case bridgeKeys = "/v1/bridge/keys"
@@ -136,6 +141,12 @@ enum Route: String, CaseIterable {
         case .keyringExport: ("POST", .admin, "Returns the active cluster key, which is a secret.")
         case .keyringUse: ("POST", .admin, #"Makes all nodes encrypt with a key: {"id":"ID","force":false}."#)
         case .keyringRemove: ("POST", .admin, #"Removes a cluster key from all nodes: {"id":"ID","force":false}."#)
+        case .apps: ("GET", .read, "Lists the applications.")
+        case .appsAdd:
+            ("POST", .admin, #"Adds an application: {"name":"NAME","user":"LINE","gatewayKey":"LINE","dryRun":false}."#)
+        case .appsSet: ("POST", .admin, #"Changes an application: {"name":"NAME","sessions":"all","reserve":"20%"}."#)
+        case .appsRemove: ("POST", .admin, #"Revokes an application and flushes its items: {"name":"NAME"}."#)
+        case .appsExport: ("POST", .admin, "Returns the records of all applications, which have secrets.")
         case .bridge: ("GET", .read, "Returns a bridge's phase, its progress and the next step.")
         case .bridgeStep: ("POST", .admin, #"Changes a bridge's phase: {"step":"switch"}, "back" or "finish"."#)
         case .bridgeKeys:

@@ -117,6 +117,8 @@ package struct CommandContext: Sendable {
     package var startBridge: @Sendable (BridgeFlags) async throws -> Void = { _ in
         throw CommandError(.failed, "cannot start a bridge here")
     }
+    /// Writes the files of `henge app`.
+    package var applicationFiles: (any ApplicationFiles)?
     /// The polling interval while a command waits, in milliseconds.
     package var pollMilliseconds = 500
     /// Between two lines of progress where standard output is no terminal, in milliseconds.

@@ -98,7 +98,8 @@ package struct Henge: ParsableCommand {
     }
 
     private static let ownCommands: [any ParsableCommand.Type] = [
-        Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, Tasks.self, RingView.self,
+        Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, AppCommand.self,
+        Tasks.self, RingView.self,
         KeyView.self, GetItem.self, SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self,
         Form.self, Brake.self, Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self,
         AppCommand.self,

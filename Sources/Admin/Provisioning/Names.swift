@@ -3,23 +3,8 @@ import HengeCommands
 
 /// The rules for names, which end up in paths, unit names, settings and certificates.
 enum Names {
-    private static let applicationBytesMax = 32
-    /// `node.bundle` is the nodes' bundle, and the user `default` needs no login.
-    private static let reserved = ["node", "default"]
-
     static func checkApplication(_ name: String) throws(CommandError) {
-        guard isLabel(name[...]), name.utf8.count <= applicationBytesMax else {
-            throw CommandError(
-                .usage,
-                """
-                invalid application name '\(name)': use 1 to \(applicationBytesMax) lowercase letters, digits, '-' or \
-                '_', with a letter or digit at each end
-                """
-            )
-        }
-        if reserved.contains(name) {
-            throw CommandError(.usage, "the application name '\(name)' is reserved: choose another")
-        }
+        if let problem = ApplicationRecord.problem(name: name) { throw CommandError(.usage, problem) }
     }
 
     /// The canonical form of a node's host name or IP address.

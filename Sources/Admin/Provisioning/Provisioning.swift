@@ -1,4 +1,5 @@
 package import ArgumentParser
+package import HengeCommands
 
 // `henge init` and `henge setup`: a secured cluster without files that are made by hand.
 //
@@ -10,4 +11,5 @@ package import ArgumentParser
 /// The commands of this target.
 package enum Provisioning {
     package static var commands: [any ParsableCommand.Type] { [InitCommand.self, SetupCommand.self] }
+    package static var applicationFiles: any ApplicationFiles { ApplicationBundles() }
 }

@@ -358,7 +358,7 @@ extension SettingValue {
         case .prefix(let prefix) where prefix.isEmpty || prefix == CacheAsideSettings.allKeys:
             throw SettingsError("'\(element)' has no prefix: name one; all other keys share what is not reserved")
         case .prefix(let prefix): try check(prefix: prefix)
-        case .tenant, .sessions: break
+        case .tenant, .sessions, .tenantSessions: break
         }
         return Reservation(keys, permille: share / 100)
     }

@@ -1,4 +1,4 @@
-import ClusterCore
+package import ClusterCore
 
 // Client users and their permissions.
 //
@@ -100,42 +100,55 @@ package struct Users: Hashable, Sendable {
     /// The most tenants. Every worker keeps counters for each.
     package static let tenantsMax = 256
 
-    package let credentials: [Credential]
-    private let places: [String: [Int]]
+    package private(set) var credentials: [Credential] = []
+    private var places: [String: [Int]] = [:]
     /// By number; see `StoredKey`.
-    package let tenants: [UInt32: String]
+    package private(set) var tenants: [UInt32: String] = [:]
+    /// The applications whose lines `henge init` has written.
+    package private(set) var seed = ApplicationList()
 
     /// Parses a file. Empty lines and comments are skipped.
     package init(_ text: String) throws(UsersError) {
-        var credentials: [Credential] = []
-        var places: [String: [Int]] = [:]
-        var tenants: [UInt32: String] = [:]
         var seen: Set<Credential> = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             func fail(_ reason: String) -> UsersError { UsersError(line: index + 1, reason: reason) }
+            do { try seed.mergeSeed(line) } catch { throw fail(error.reason) }
             guard let credential = try Self.credential(line, fail) else { continue }
-            let user = credential.user
-            if let first = places[user.name]?.first, credentials[first].user != user {
-                throw fail("user \(user.name) must have the same tenant and rights on every line")
-            }
             guard seen.insert(credential).inserted else { throw fail("duplicate line: remove it") }
-            if let tenant = user.tenant {
-                let number = StoredKey.number(ofTenant: tenant)
-                if let other = tenants[number], other != tenant {
-                    throw fail("tenant names \(other) and \(tenant) hash to the same id: rename one")
-                }
-                tenants[number] = tenant
-                if tenants.count > Self.tenantsMax { throw fail("too many tenants: the limit is \(Self.tenantsMax)") }
-            }
-            places[user.name, default: []].append(credentials.count)
-            credentials.append(credential)
-            if credentials.count > Self.credentialsMax {
-                throw fail("too many credentials: the limit is \(Self.credentialsMax)")
-            }
+            if let conflict = add(credential) { throw fail(conflict) }
         }
-        self.credentials = credentials
-        self.places = places
-        self.tenants = tenants
+    }
+
+    /// The users that a node with this file admits. A line that conflicts with the file's is left out.
+    package func following(_ applications: ApplicationList) -> Users {
+        guard !applications.isEmpty else { return self }
+        var result = self
+        (result.credentials, result.places, result.tenants) = ([], [:], [:])
+        for credential in applications.entries(file: credentials, seed: seed) { _ = result.add(credential) }
+        return result
+    }
+
+    /// Returns why the credential cannot be added; nil if it was.
+    private mutating func add(_ credential: Credential) -> String? {
+        let user = credential.user
+        if self[user.name] ?? user != user {
+            return "user \(user.name) must have the same tenant and rights on every line"
+        }
+        if credentials.count == Self.credentialsMax {
+            return "too many credentials: the limit is \(Self.credentialsMax)"
+        }
+        if let tenant = user.tenant {
+            let number = StoredKey.number(ofTenant: tenant)
+            if let other = tenants[number] {
+                if other != tenant { return "tenant names \(other) and \(tenant) hash to the same id: rename one" }
+            } else if tenants.count == Self.tenantsMax {
+                return "too many tenants: the limit is \(Self.tenantsMax)"
+            }
+            tenants[number] = tenant
+        }
+        places[user.name, default: []].append(credentials.count)
+        credentials.append(credential)
+        return nil
     }
 
     private static func credential(

@@ -123,6 +123,7 @@ extension TableEntry {
         case quarantine
         case abandon
         case outage
+        case applications
     }
 
     private var kind: Kind {
@@ -145,6 +146,7 @@ extension TableEntry {
         case .quarantine: .quarantine
         case .abandon: .abandon
         case .outage: .outage
+        case .applications: .applications
         }
     }
 
@@ -176,6 +178,7 @@ extension TableEntry {
         case .configure(let profile): profile.append(to: &buffer)
         case .quarantine(let quarantine): quarantine.append(to: &buffer)
         case .outage(let outage): outage.append(to: &buffer)
+        case .applications(let list): list.append(to: &buffer)
         }
     }
 
@@ -211,6 +214,7 @@ extension TableEntry {
             case .quarantine: result.append(.quarantine(try Quarantine(&reader)))
             case .abandon: result.append(.abandon(try reader.nodeGeneration()))
             case .outage: result.append(.outage(try Outage(&reader)))
+            case .applications: result.append(.applications(try ApplicationList(&reader)))
             }
         }
         return result

@@ -33,6 +33,8 @@ package enum TableEntry: Hashable, Sendable {
     case abandon(NodeGeneration)
     /// Records the end of an outage, which may flush all items but sessions.
     case outage(Outage)
+    /// Merges these records into the list of applications.
+    case applications(ApplicationList)
 }
 
 /// A change proposed by the primary of slices, or by the previous primary before it releases them.

@@ -22,6 +22,8 @@ package struct ClusterState: ~Copyable {
     var profiles: ProfileTracker
     var clock = ClusterClock()
     var lease = PublishedLease()
+    var applications: ApplicationTracker
+    var flusher = ApplicationFlusher()
 
     init(
         configuration: ControlConfiguration,
@@ -42,6 +44,7 @@ package struct ClusterState: ~Copyable {
         configuration.log.leases.leaseMilliseconds = configuration.replication.leaseMilliseconds
         configuration.log.leases.fenceDelayMilliseconds = configuration.replication.fenceDelayMilliseconds
         self.configuration = configuration
+        applications = ApplicationTracker(stored: configuration.storedApplications)
         ring = DesiredRing(
             rebalancePauseMilliseconds: configuration.rebalancePauseMilliseconds,
             rules: membership.rules,
@@ -110,7 +113,9 @@ package struct ClusterState: ~Copyable {
 
     /// Sends changed reservations to the shards, once the settings are the log's.
     mutating func advanceReservations(_ call: inout ControlCall) {
-        if log.table.profile != nil { profiles.advanceReservations(peers, configuration.rules, &call) }
+        if log.table.profile != nil {
+            profiles.advanceReservations(applications.list, peers, configuration.rules, &call)
+        }
     }
 
     /// This node's next generation keeps its number, under which the ring names it to the log.

@@ -38,6 +38,8 @@ package struct ChangeableSettings: Hashable, Sendable {
     package var reservations = Reservations()
     /// Whether a starting node keeps clients out, because members may have newer access files.
     package var awaitsAccessFiles = false
+    /// The applications in this node's files.
+    package var applicationSeed = ApplicationList()
 
     package init() {}
 }
@@ -85,6 +87,8 @@ package struct ControlConfiguration: Sendable {
     package var clockDistanceMaxMilliseconds: UInt64 = 1000
     /// How long a blank node listens for members of an existing cluster before it bootstraps a new one.
     package var listenMilliseconds: UInt64 = 1000
+    /// The node's copy of the application list at its start.
+    package var storedApplications = ApplicationList()
     /// The simulator lowers it to play the previous release.
     package var newestVersion = ClusterVersion.newest
     /// Only simulations and tests switch a rule off.

@@ -51,6 +51,10 @@ package enum ControlEffect {
     case storeKeys(KeyRing)
     /// Encrypt with these cluster keys from now on.
     case useKeys(KeyRing)
+    /// Admit clients and gateways by this list, and keep it for the next start. Then call `applicationsApplied`.
+    case useApplications(ApplicationList, number: UInt64)
+    /// Flush the application's tenant, and call `applicationFlushed`.
+    case flushApplication(ApplicationRecord)
     /// Write this to the cluster log's file, sync it, and call `logStored` with the number.
     case storeLog(LogWrite, number: Int)
     /// Replace the whole cluster log on disk with this, and call `logReplaced`.

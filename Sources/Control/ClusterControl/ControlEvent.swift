@@ -41,6 +41,8 @@ package enum ControlEvent: Sendable {
     case settingsDiffer(String)
     /// A member has a disk tier, so `store.reserve` has no effect.
     case reservationsSuspended
+    /// This node has begun to admit an application, or to refuse it.
+    case application(name: String, isAdmitted: Bool)
     /// Writing the cluster log to its disk has failed.
     case logFailed
     case drainStarted(slices: Int)

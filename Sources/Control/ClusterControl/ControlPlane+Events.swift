@@ -74,6 +74,7 @@ extension ControlPlane {
             cluster.localLog.log.noteConnection(now: call.now.instant)
             peers.sendReport(to: index, &call.turn)
             keys.send(to: index, cluster.peers, &call.turn)
+            cluster.sendApplications(to: peer, &call.turn)
             if lifecycle.isDeparting { call.turn.send(.stopping, to: peer) }
         }
     }
@@ -120,6 +121,11 @@ extension ControlPlane {
         case .health(let report): health.note(report, from: peers[index].nodeGeneration.node, now: call.now.instant)
         case .outageQuery(let askedAt): call.turn.send(.outageAnswer(recovery.answer(askedAt, cluster)), to: peer)
         case .outageAnswer(let answer): recovery.receive(answer, from: peers[index].nodeGeneration.node, cluster)
+        case .applications(let list, let wantsConfirmation):
+            cluster.receive(list, wantsConfirmation: wantsConfirmation, from: peer, &call.turn)
+            followApplications(&call)
+        case .applicationsConfirmed(let digest):
+            cluster.flusher.noteConfirmation(digest, from: cluster.peers[index].nodeGeneration)
         case .keyRing(let ring): keys.receive(ring, from: peer, cluster.peers, &call)
         case .doctorCheck(let number, let round):
             let reply = ControlMessage.doctorReply(DoctorReply(number: number, round: round, to: peer, cluster))

@@ -153,6 +153,8 @@ package struct ControlPlane: ~Copyable {
 
     private mutating func tick(_ call: inout ControlCall) {
         replication.sendSettings(cluster, &call)
+        followApplications(&call)
+        if let entry = cluster.advanceApplications(&call) { propose([entry], &call) }
         cluster.advanceReservations(&call)
         replication.sendClockLead(cluster, &call)
         if !ticks.areMembersSettled {

@@ -46,7 +46,7 @@ extension Administration {
     }
 
     func check(tenant: String?) throws(AdministrationError) {
-        guard let tenant, !tenants.contains(tenant) else { return }
+        guard let tenant, !tenants.contains(tenant), node.shared.applications[tenant] == nil else { return }
         let guess = Spelling.nearest(to: tenant, among: tenants).map { "; did you mean '\($0)'?" } ?? ""
         throw .refused(
             check: "tenant",

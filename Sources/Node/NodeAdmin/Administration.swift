@@ -364,7 +364,11 @@ package final class Administration: NodeAdministration {
 
     private func memberNames() async -> [String] { await node.members().map(\.record.name) }
 
-    package func settings() async -> SettingsReport { running.report(keyRing: node.shared.keyIDs) }
+    package func settings() async -> SettingsReport {
+        var report = running.report(keyRing: node.shared.keyIDs)
+        if let warning = outdatedSeedWarning { report.warnings = (report.warnings ?? []) + [warning] }
+        return report
+    }
 
     /// Takes samples of the node's statistics until it is cancelled.
     package func keepHistory() async { await recorder.run { await historyKeeper.add($0) } }
@@ -528,6 +532,7 @@ package final class Administration: NodeAdministration {
             allowedBytes: allowedBytes,
             storeBytes: arena?.occupiedBytes ?? 0
         ) + Metrics.text(ofTenants: tenantReporter) + Metrics.text(unusableFiles: running.unusableFileCount)
+            + Metrics.text(applications: node.shared.applications)
     }
 
     package func liveness() async -> Bool { await node.isLively() }

@@ -160,6 +160,8 @@ package final class EventLog: Sendable {
             )
         case .reservationsSuspended:
             logger.warning("reservations are suspended while a member has a disk tier; 'henge status' names it")
+        case .application(let name, let isAdmitted):
+            logger.notice(isAdmitted ? "application admitted" : "application revoked", metadata: ["name": "\(name)"])
         case .logFailed:
             logger.error(
                 "cannot write the cluster log to disk; this node does not vote until the disk is repaired or has space",

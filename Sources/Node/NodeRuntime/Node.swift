@@ -447,6 +447,22 @@ package final class Node: Restartable {
         }
     }
 
+    /// Nil if the node has ended.
+    package func applicationView() async -> ApplicationView? {
+        await look { plane, _ in plane.cluster.applicationView }
+    }
+
+    /// See `ControlPlane.change`.
+    package func change(_ change: ApplicationChange, isDryRun: Bool) async -> Result<ApplicationRecord, AdminRefusal> {
+        await look { plane, now -> Result<ApplicationRecord, AdminRefusal> in
+            do throws(AdminRefusal) {
+                return .success(try plane.change(change, isDryRun: isDryRun, now: now))
+            } catch {
+                return .failure(error)
+            }
+        } ?? .failure(.nodeStopped)
+    }
+
     /// Ends the rebalance pause on all reachable members. A node that has stopped notifies none.
     package func resumeRebalancing() async -> RebalanceResumption {
         await withCheckedContinuation { continuation in

@@ -88,6 +88,12 @@ package struct RuntimeConfiguration: Sendable {
     /// Whether the client port listens from the start; see `ClientPort`.
     package var opensPortFirst: Bool { startsAlone || memory.members != nil }
 
+    /// Takes the list in the data directory, which holds from the first client on.
+    package mutating func adopt(stored applications: ApplicationList) {
+        control.storedApplications = applications
+        dataPlane.users = live.users?.following(applications)
+    }
+
     package var store: StoreConfiguration {
         var store = StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: itemBytesMax)
         store.withheldBytes = withheldBytes

@@ -53,6 +53,7 @@ package final class SharedState: Sendable {
     package let startedAt: Instant
     private let encryption: Mutex<EncryptionState>
     let logins: Logins
+    let admissions: Admissions
     private let access: Mutex<Access>
     /// A gateway's `latencies` and `falseMissCount` at its last report.
     private let reported = Mutex((latencies: Latencies(), falseMisses: 0 as UInt64, refusals: 0 as UInt64))
@@ -104,7 +105,8 @@ package final class SharedState: Sendable {
         logins: Logins
     ) {
         self.logins = logins
-        access = Mutex(Access(users: configuration.live.users, certificates: configuration.live.certificates))
+        access = Mutex(Access(users: configuration.dataPlane.users, certificates: configuration.live.certificates))
+        admissions = Admissions(configuration.live, configuration.control.storedApplications)
         connectionsMax = Atomic(configuration.live.connectionsMax)
         replicas = Atomic(configuration.control.replication.replicas)
         idleTimeoutSeconds = Atomic(configuration.live.idleTimeoutSeconds)
@@ -130,7 +132,7 @@ package final class SharedState: Sendable {
         self.replication = replication
         self.startedAt = SystemClock.monotonic()
         encryption = Mutex(EncryptionState(ring: configuration.keyRing))
-        gateways.adopt(configuration.live.gatewayKeys)
+        gateways.adopt(admissions.present.admittedKeys)
         gateways.linksMax.store(configuration.live.gatewayLinksMax, ordering: .relaxed)
     }
 
@@ -194,7 +196,7 @@ package final class SharedState: Sendable {
     /// The certificates presented to new TLS clients.
     package var certificates: TLSContext? { access.withLock { $0.certificates } }
 
-    /// The users file as it was read last.
+    /// The users of the users file and of the applications.
     package var users: Users? { access.withLock { $0.users } }
 
     /// Applies reloaded settings.
@@ -202,9 +204,14 @@ package final class SharedState: Sendable {
         connectionsMax.store(settings.connectionsMax, ordering: .relaxed)
         idleTimeoutSeconds.store(settings.idleTimeoutSeconds, ordering: .relaxed)
         isolation.store(settings.isIsolated, ordering: .relaxed)
-        if let users = settings.users { adopt(users) }
         if let certificates = settings.certificates { adopt(certificates) }
-        guard let keys = settings.gatewayKeys else { return }
+        let files = (settings.users, settings.gatewayKeys, settings.control.applicationSeed)
+        admissions.update({ ($0.users, $0.gatewayKeys, $0.seed) = files }, enforce: enforce)
+    }
+
+    /// Admits these from now on, and disconnects all others.
+    func enforce(_ users: Users?, _ keys: [GatewayKey]) {
+        if let users { adopt(users) }
         gateways.adopt(keys)
         for worker in workers { worker.post(.gatewayKeysChanged) }
     }
@@ -240,8 +247,9 @@ package final class SharedState: Sendable {
     /// Applies a new users file, and disconnects the clients that it no longer admits.
     private func adopt(_ users: Users) {
         access.withLock { $0.users = users }
-        logins.adopt(users)
+        // A worker checks the result of a login against its own users, so it must have the new ones first.
         for worker in workers { worker.post(.users(users)) }
+        logins.adopt(users)
     }
 
     func noteRefusedLogin(from address: IPAddress?) {
@@ -346,6 +354,8 @@ final class WorkerPort: Sendable {
         case relays([NodeID: NodeID])
         case gateway(ArrivingGateway)
         case gatewayKeysChanged
+        /// Called once the earlier messages are taken.
+        case call(@Sendable () -> Void)
         case topology(Topology)
         case complete([Turn.Completion])
         case resetCounters(tenant: UInt32)

@@ -367,6 +367,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             gateways?.accept(arriving)
             sweepAt = min(sweepAt, loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds))
         case .gatewayKeysChanged: gateways?.closeRevoked()
+        case .call(let body): body()
         case .topology(let topology):
             plane.pointee.adopt(topology, &turn.pointee)
             links.adopt(topology)

@@ -12,6 +12,7 @@ package import Reactor
 package final class NodeFiles: NodeStorage {
     private let directory: String
     private let data: DataDirectory
+    private let applications: ApplicationsFile
     private let logger: Logger
     /// Saving waits for the disk, which the control thread, and with it the serving lease, must not.
     private let disk = RetryingQueue(label: "henge.identity")
@@ -22,9 +23,16 @@ package final class NodeFiles: NodeStorage {
     /// error has exit code 2.
     ///
     /// - Parameter lock: what `DirectoryLock.takeExisting` returned before the contents were read.
-    package init(_ contents: DirectoryContents, lock: Int32?, keyRing: KeyRing?, logger: Logger) throws(CommandError) {
+    package init(
+        _ contents: DirectoryContents,
+        lock: Int32?,
+        keyRing: KeyRing?,
+        clusterName: String = "",
+        logger: Logger
+    ) throws(CommandError) {
         data = try DataDirectory(contents, lock: lock, keyRing: keyRing, logger: logger)
         directory = contents.path
+        applications = ApplicationsFile(in: directory, clusterName: clusterName)
         self.logger = logger
     }
 
@@ -39,6 +47,8 @@ package final class NodeFiles: NodeStorage {
     package var lock: Int32 { data.lock }
 
     package var storedLog: StoredLog { data.log.stored }
+
+    package func loadApplications() -> ApplicationList { applications.load(logger: logger) }
 
     // MARK: - While the node runs
 
@@ -115,6 +125,19 @@ package final class NodeFiles: NodeStorage {
                 done(false)
                 disk.retry(.keyRing, save)
             }
+        }
+    }
+
+    package func store(_ list: ApplicationList, done: @escaping @Sendable () -> Void) {
+        disk.async { [self] in
+            disk.cancelRetry(of: .applications)
+            do {
+                try applications.save(list)
+            } catch {
+                logger.error("cannot save the applications", metadata: ["error": "\(error)"])
+                disk.retry(.applications) { try self.applications.save(list) }
+            }
+            done()
         }
     }
 

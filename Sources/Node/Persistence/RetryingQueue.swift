@@ -4,7 +4,7 @@ import Synchronization
 /// A serial queue for writes to the data directory. It repeats those that have failed, so a node recovers from a full disk.
 final class RetryingQueue: Sendable {
     /// In the order in which they are repeated.
-    enum Subject: CaseIterable { case identity, keyRing, log, version }
+    enum Subject: CaseIterable { case identity, keyRing, applications, log, version }
 
     typealias Write = @Sendable () throws -> Void
 

@@ -317,6 +317,10 @@ package final class RunningSettings: Sendable {
         live.control.cacheAside = settings.cacheAside
         (live.control.sessions, live.control.afterOutage) = (settings.sessions, settings.afterOutage)
         live.control.reservations = settings.reservations
+        if let users = access.users, let keys = access.gatewayKeys {
+            let isTakeover = keys.seed.isEmpty && settings.isFromInit
+            live.control.applicationSeed = isTakeover ? ApplicationList(takingOver: users, keys) : keys.seed
+        }
         live.control.quarantines = settings.quarantines
         // Earlier releases compare this text as a whole, so its words cannot change.
         var commonSettings = [

@@ -43,6 +43,7 @@ enum Main {
         context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
         context.predictStart = { try StartPlan.predict($0) }
         context.startBridge = { try await BridgeServer.run($0) }
+        context.applicationFiles = Provisioning.applicationFiles
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }
         let code = await Henge.furtherCommands.withValue(Provisioning.commands) {
             await HengeProgram.run(arguments, in: context)

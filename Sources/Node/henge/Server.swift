@@ -70,7 +70,14 @@ enum Server {
         let disk = try diskOpener.open(plan.diskFile, beside: settings.dataDirectory, after: manifest)
 
         // Every check has passed that needs no other node.
-        let files = try NodeFiles(directory, lock: lock, keyRing: configuration.keyRing, logger: logger)
+        let files = try NodeFiles(
+            directory,
+            lock: lock,
+            keyRing: configuration.keyRing,
+            clusterName: settings.clusterName,
+            logger: logger
+        )
+        configuration.adopt(stored: files.loadApplications())
         configuration.storedLog = files.storedLog
         for (key, value, origin) in resolved.derived {
             logger.notice(

@@ -31,6 +31,10 @@ package enum ControlMessage: Hashable, Sendable {
     /// Asks when the cluster last served. The time is by the sender's clock.
     case outageQuery(askedAt: Instant)
     case outageAnswer(OutageAnswer)
+    /// Records for the receiver to merge into its list. They have secrets.
+    case applications(ApplicationList, wantsConfirmation: Bool)
+    /// The sender enforces the records with that digest.
+    case applicationsConfirmed(digest: UInt64)
 }
 
 /// What an admin port answered.
@@ -384,6 +388,8 @@ extension ControlMessage {
         case .health(let report): report.appendFields(to: &buffer)
         case .outageQuery(let askedAt): buffer.appendInteger(askedAt.nanoseconds)
         case .outageAnswer(let answer): answer.appendFields(to: &buffer)
+        case .applications(_, let wantsConfirmation): buffer.append(wantsConfirmation ? 1 : 0 as UInt8)
+        case .applicationsConfirmed(let digest): buffer.appendInteger(digest)
         case .question(let id, _): buffer.appendInteger(id)
         case .answer(let id, let answer):
             buffer.appendInteger(id)
@@ -410,6 +416,8 @@ extension ControlMessage {
             buffer.appendShortText(reply.settings)
             buffer.appendInteger(UInt32(reply.allSettings.utf8.count))
             buffer.append(reply.allSettings)
+        case .applications(let list, _): list.append(to: &buffer)
+        case .applicationsConfirmed: break
         case .stopping, .order, .doctorCheck, .readRequest, .readPermit, .outageQuery, .outageAnswer: break
         }
     }
@@ -443,6 +451,9 @@ extension ControlMessage {
         case .health: self = .health(try SicknessReport(&fields, list: &reader))
         case .outageQuery: self = .outageQuery(askedAt: Instant(nanoseconds: try fields.integer()))
         case .outageAnswer: self = .outageAnswer(try OutageAnswer(&fields))
+        case .applications:
+            self = .applications(try ApplicationList(&reader), wantsConfirmation: try fields.integer(UInt8.self) != 0)
+        case .applicationsConfirmed: self = .applicationsConfirmed(digest: try fields.integer())
         case .question:
             let id = try fields.integer(UInt64.self)
             guard let target = String(validating: try reader.rest(), as: UTF8.self) else { throw MalformedBytes() }
@@ -475,6 +486,8 @@ extension ControlMessage {
         case .health: .health
         case .outageQuery: .outageQuery
         case .outageAnswer: .outageAnswer
+        case .applications: .applications
+        case .applicationsConfirmed: .applicationsConfirmed
         case .question: .question
         case .answer: .answer
         }

@@ -68,6 +68,8 @@ public enum Frame {
         case grantRequest = 58
         case grant = 59
         case gatewayNews = 70
+        case applications = 80
+        case applicationsConfirmed = 81
     }
 
     /// Looks for a whole frame at the front of `bytes`. Nil: more bytes are wanted.

@@ -125,6 +125,7 @@ package final class World {
     /// The size of the list of kept deletes in processes that start from now on. It is the default, whatever the buffers are.
     var keptDeleteBytesMax = KeptDeletes.bytesMax(workers: 1, BufferLimits())
     private(set) lazy var watch = ClusterWatch(self)
+    private(set) lazy var apps = AppOperator(self)
     /// A cache, because all nodes compute the same rings.
     private var rings: [RingOrder: RingOrder.Result] = [:]
 
@@ -300,6 +301,7 @@ package final class World {
         case .check:
             schedule(.check, after: 20_000_000)
             checkInvariants()
+            apps.look()
         }
     }
 
@@ -630,6 +632,8 @@ package final class World {
             // The simulation has no admin server, so this is a stub response.
             let answer = PeerAnswer(status: 200, body: Array("\(process.node.name) \(target)".utf8))
             tell(process) { $0.answer(id, answer, to: peer, &$1) }
+        case .useApplications(let list, let number): apps.use(list, number: number, at: process)
+        case .flushApplication(let record): apps.flush(record, at: process)
         case .storeKeys, .useKeys: preconditionFailure("simulated nodes have no cluster keys")
         case .storeLog(let write, let number):
             let count = process.node.directory.logDisk.apply(write)

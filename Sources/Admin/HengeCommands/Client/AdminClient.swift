@@ -196,6 +196,17 @@ struct AdminClient: Sendable {
         try await ask("POST", "/v1/keyring/export", Change())
     }
 
+    func change(
+        _ action: ApplicationRequest.Action,
+        _ request: ApplicationRequest
+    ) async throws(CommandError) -> ApplicationOutcome {
+        try await ask("POST", "/v1/apps/" + action.rawValue, request, milliseconds: Self.valueMilliseconds)
+    }
+
+    func exportApplications() async throws(CommandError) -> ExportedApplications {
+        try await ask("POST", "/v1/apps/export", Change())
+    }
+
     func take(_ step: BridgeStepRequest) async throws(CommandError) -> BridgeReport {
         // The bridge watches for direct clients first.
         try await ask("POST", "/v1/bridge/step", step, milliseconds: Self.valueMilliseconds)

@@ -92,6 +92,8 @@ struct SetupBundle {
             // The gateways of release 0.6 have no users.
             if isGateway, file == .users, settings.usersFile != file.rawValue { continue }
             let (name, text) = try read(file)
+            // `henge app add` has no CA for a cluster that was set up by hand.
+            if isGateway, file == .authority, text.isEmpty { continue }
             try file.check(text, name: name)
             files.append((file, file.isSettings ? settingsFile.generatedText : text))
         }
@@ -154,6 +156,9 @@ struct SetupBundle {
             throw fault("invalid node '\(host)'")
         }
         try self.init(manifest) { file in
+            if file == .authority, manifest.application != nil, members[file.rawValue] == nil {
+                return (file.rawValue, "")
+            }
             guard let content = members[file.rawValue] else { throw fault("it lacks \(file.rawValue)") }
             return (file.rawValue, try TextFile.decode(content, name: file.rawValue))
         }

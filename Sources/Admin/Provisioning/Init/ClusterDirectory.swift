@@ -18,11 +18,11 @@ struct ClusterDirectory {
     private static let (certificateDays, authorityDays) = (730, 3650)
 
     let path: String
-    private(set) var inventory: Inventory
+    var inventory: Inventory
     /// As it is on disk; nil for a new cluster.
     private let saved: Inventory?
     /// The files to write, by their paths in the directory.
-    private var changed: [String: String] = [:]
+    var changed: [String: String] = [:]
     private var removedApplications: [String] = []
     private var removedFiles: [String] = []
 
@@ -50,8 +50,10 @@ struct ClusterDirectory {
 
     var isNew: Bool { saved == nil }
 
-    func password(of application: String) throws -> String {
-        try read("apps/\(application)/password").trimmed
+    /// Nil for an application of `henge app add`, whose password only its hosts know.
+    func password(of application: String) throws -> String? {
+        let text = try read("apps/\(application)/password").trimmed
+        return text.isEmpty ? nil : text
     }
 
     func certificateExpiry() throws -> Int { try certificate(.certificate).expiry }
@@ -167,18 +169,14 @@ struct ClusterDirectory {
                 )
             }
         }
-        let (password, key) = ([UInt8].random(16).hexadecimal, Self.newKey())
-        guard let hash = PasswordHash(of: Array(password.utf8), salt: .random(PasswordHash.saltBytes)) else {
-            throw CommandError(.failed, "not enough memory to hash the password")
-        }
-        let credential = Credential(user: User(name: name, tenant: name, rights: .all), password: hash)
-        let gateway = try GatewayKey(name: name, tenants: name, rights: "read,write,flush", material: key.material)
-        for (file, line) in [(File.users, credential.description), (.gateways, gateway.line)] {
+        let secrets = try ApplicationSecrets(for: name)
+        for (file, line) in [(File.users, secrets.userLine), (.gateways, secrets.gatewayLine)] {
             try replaceLines(of: file, with: [line]) { $0.first == name[...] }
         }
-        changed["apps/\(name)/password"] = password + "\n"
-        changed[Self.name(.gatewayKey, of: name)] = ClusterKeyText.text(of: key) + "\n"
+        changed["apps/\(name)/password"] = secrets.password + "\n"
+        changed[Self.name(.gatewayKey, of: name)] = secrets.gatewayKey + "\n"
         changed[Self.name(.gatewaySettings, of: name)] = try inventory.add(application: name)
+        try recordAddition(of: name, secrets)
     }
 
     /// Also revokes the users and gateway keys that the operator has added for its tenant alone.
@@ -190,6 +188,7 @@ struct ClusterDirectory {
         for file in [File.users, .gateways] {
             try replaceLines(of: file, with: []) { $0.prefix(2).contains(name[...]) }
         }
+        try recordRemoval(of: name)
         inventory.remove(application: name)
         removedApplications.append(name)
     }
@@ -198,6 +197,7 @@ struct ClusterDirectory {
     ///
     /// - Returns: all bundles, the nodes' first, and whether each one is new.
     mutating func save() throws -> [(bundle: SetupBundle, isNew: Bool)] {
+        try recordEditedLines()
         let bundles = try ([nil] + inventory.applications).map { application in
             let made = try bundle(for: application)
             let present = try? SetupBundle(reading: "\(path)/\(made.fileName)")
@@ -286,7 +286,7 @@ struct ClusterDirectory {
         try Certificate(pem: read(file.rawValue), name: "\(path)/\(file.rawValue)")
     }
 
-    private func lines(of file: File) throws -> [Substring] {
+    func lines(of file: File) throws -> [Substring] {
         let lines = try read(file.rawValue).split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         return lines.last == "" ? lines.dropLast() : lines
     }

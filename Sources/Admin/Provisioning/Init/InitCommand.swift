@@ -26,6 +26,11 @@ struct InitCommand: ContextCommand {
 
     private static let defaultDirectory = "henge-cluster"
 
+    /// The directory, given the option.
+    static func path(_ given: String?) -> String {
+        given ?? (Files.exists("node.toml") && Files.exists(Inventory.fileName) ? "." : defaultDirectory)
+    }
+
     @Argument(help: ArgumentHelp("host names or IP addresses of nodes to add", valueName: "HOST"))
     var hosts: [String] = []
     @Option(
@@ -43,7 +48,7 @@ struct InitCommand: ContextCommand {
     ) var applications: [String] = []
     @Option(
         name: .customLong("remove-app"),
-        help: ArgumentHelp("revoke an application's users and gateway keys; repeatable", valueName: "NAME")
+        help: ArgumentHelp("revoke an application and flush its items; repeatable", valueName: "NAME")
     ) var removedApplications: [String] = []
     @Option(
         name: .customLong("remove-node"),
@@ -96,8 +101,7 @@ struct InitCommand: ContextCommand {
         if let both = applications.first(where: removedApplications.contains) {
             throw CommandError(.usage, "\(both) cannot be added and removed in one run")
         }
-        let path =
-            directory ?? (Files.exists("node.toml") && Files.exists(Inventory.fileName) ? "." : Self.defaultDirectory)
+        let path = Self.path(directory)
         if !Files.exists("\(path)/\(Inventory.fileName)") {
             guard !hosts.isEmpty || group != nil, removedHosts.isEmpty, removedApplications.isEmpty, !renew,
                 revoke == nil
@@ -190,7 +194,7 @@ struct InitCommand: ContextCommand {
                 "", "application  \(name)",
                 "  servers    \(servers)\(settings.tlsListen.isEmpty ? "" : " (TLS)")",
                 "  user       \(name)",
-                "  password   \(try cluster.password(of: name))",
+                "  password   \(try cluster.password(of: name) ?? "(as 'henge app add' has printed it)")",
                 "  gateway    \(bundle.settings.clientText) (on its own hosts, \(login))",
             ]
             if bundle.hasSocket {

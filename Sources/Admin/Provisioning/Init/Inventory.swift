@@ -113,24 +113,33 @@ struct Inventory: Codable, Equatable {
         }
         applications.append(application)
         gatewaysMade += 1
-        return """
-            # Settings of the gateways of \(application). 'henge config sample' explains every setting.
-            \(Self.seedsComment)
+        return Self.gatewaySettings(of: application, port: port + offset, cluster: name, seeds: seeds)
+    }
 
-            [client]
-            # 'henge setup' adds the unix socket \(ClientSocket.fileName(of: application)), which needs no login.
-            listen = \(SettingValue.list([address("127.0.0.1", offset)]).toml)
-            users-file = "\(SetupBundle.File.users.rawValue)"
+    /// Takes an application that was added elsewhere.
+    mutating func adopt(application: String) {
+        if !applications.contains(application) { applications.append(application) }
+    }
 
-            [cluster]
-            name = "\(name)"
-            seeds = \(SettingValue.list(seeds).toml)
-            gateway-key-file = "\(SetupBundle.File.gatewayKey.rawValue)"
+    static func gatewaySettings(of application: String, port: Int, cluster name: String, seeds: [String]) -> String {
+        """
+        # Settings of the gateways of \(application). 'henge config sample' explains every setting.
+        \(seedsComment)
 
-            [admin]
-            listen = "\(address("127.0.0.1", offset + 1))"
+        [client]
+        # 'henge setup' adds the unix socket \(ClientSocket.fileName(of: application)), which needs no login.
+        listen = \(SettingValue.list(["127.0.0.1:\(port)"]).toml)
+        users-file = "\(SetupBundle.File.users.rawValue)"
 
-            """
+        [cluster]
+        name = \(SettingValue.string(name).toml)
+        seeds = \(SettingValue.list(seeds).toml)
+        gateway-key-file = "\(SetupBundle.File.gatewayKey.rawValue)"
+
+        [admin]
+        listen = "127.0.0.1:\(port + 1)"
+
+        """
     }
 
     mutating func remove(application: String) { applications.removeAll { $0 == application } }

@@ -125,7 +125,7 @@ struct SetupCommand: ContextCommand {
         }
         if settings.usersFile != nil {
             lines += settings.clientListen.map {
-                "  server  \($0) (as the user \(application), with the password that 'henge init' prints)"
+                "  server  \($0) (as the user \(application), with the password from 'henge init' or 'henge app add')"
             }
         }
         return lines.count > 1 ? lines : []

@@ -88,6 +88,10 @@ package struct ClusterRules: RuleSet {
     package var reservesMemory = true
     /// No store follows it while any member has a disk tier.
     package var disksSuspendReservations = true
+    /// The removal of an application is complete only when every node that may hold a lease refuses it.
+    package var removalsAwaitLeaseHolders = true
+    /// Its tenant is flushed then, and again before another application of that name is admitted.
+    package var flushesApplications = true
     /// A node that is far worse than the others is quarantined.
     package var quarantinesSickNodes = true
     /// A fault that all nodes share quarantines none.

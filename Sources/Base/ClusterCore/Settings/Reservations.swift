@@ -7,8 +7,10 @@ package struct Reservation: Hashable, Sendable {
         case prefix(String)
         /// The keys that `SessionPrefixes` matches.
         case sessions
+        /// Those of them in one tenant. Only a default share has these.
+        case tenantSessions(String)
 
-        /// Nil unless it has the form of a `Reservation.name`.
+        /// Nil unless it has the form of a `Reservation.name` in the setting.
         package init?(name: String) {
             func rest(after start: String) -> String? {
                 name.utf8.starts(with: start.utf8)
@@ -30,8 +32,12 @@ package struct Reservation: Hashable, Sendable {
     package var keys: Keys
     /// Its share, in tenths of a percent.
     package var permille: Int
+    /// Whether it is an application's default share, which no operator has set.
+    package let isDefault: Bool
 
-    package init(_ keys: Keys, permille: Int) { (self.keys, self.permille) = (keys, permille) }
+    package init(_ keys: Keys, permille: Int, isDefault: Bool = false) {
+        (self.keys, self.permille, self.isDefault) = (keys, permille, isDefault)
+    }
 
     /// As in the setting, such as `tenant:blog`.
     package var name: String {
@@ -39,6 +45,7 @@ package struct Reservation: Hashable, Sendable {
         case .tenant(let name): "tenant:\(name)"
         case .prefix(let prefix): "prefix:\(prefix)"
         case .sessions: "sessions"
+        case .tenantSessions(let name): "sessions:\(name)"
         }
     }
 
@@ -62,7 +69,9 @@ package struct Reservations: Hashable, Sendable {
         case tooLarge(permille: Int)
     }
 
+    /// The limits on explicit reservations, and on default shares.
     package static let countMax = 16
+    package static let defaultsMax = 32
 
     package let list: [Reservation]
 
@@ -70,14 +79,20 @@ package struct Reservations: Hashable, Sendable {
 
     package init(_ list: [Reservation]) throws(Problem) {
         self.list = list.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
-        guard list.count <= Self.countMax else { throw .tooMany }
+        let explicit = list.filter { !$0.isDefault }
+        guard explicit.count <= Self.countMax, list.count - explicit.count <= Self.defaultsMax else { throw .tooMany }
         for (index, reservation) in list.enumerated() {
-            guard reservation.permille >= Reservation.permilleMin else { throw .tooSmall(reservation) }
+            guard reservation.permille >= (reservation.isDefault ? 1 : Reservation.permilleMin) else {
+                throw .tooSmall(reservation)
+            }
             guard reservation.keys.encoded.text.map({ (1...Reservation.textBytesMax).contains($0.utf8.count) }) ?? true
             else { throw .badLength(reservation) }
             guard !list[..<index].contains(where: { $0.keys == reservation.keys }) else { throw .repeated(reservation) }
         }
-        guard Reservation.whole - permille >= Reservation.permilleMin else { throw .tooLarge(permille: permille) }
+        let unreserved = explicit.reduce(Reservation.whole) { $0 - $1.permille }
+        guard unreserved >= Reservation.permilleMin, permille < Reservation.whole else {
+            throw .tooLarge(permille: permille)
+        }
     }
 
     package var isEmpty: Bool { list.isEmpty }
@@ -97,24 +112,32 @@ extension Reservation.Keys {
         case .tenant(let name): (1, name)
         case .prefix(let prefix): (2, prefix)
         case .sessions: (3, nil)
+        case .tenantSessions(let name): (4, name)
         }
     }
 
-    fileprivate init(_ reader: inout ByteReader) throws(MalformedBytes) {
-        switch try reader.integer(UInt8.self) {
+    fileprivate init(code: UInt8, _ reader: inout ByteReader) throws(MalformedBytes) {
+        switch code {
         case 1: self = .tenant(try reader.shortText())
         case 2: self = .prefix(try reader.shortText())
         case 3: self = .sessions
+        case 4: self = .tenantSessions(try reader.shortText())
         default: throw MalformedBytes()
         }
     }
 }
 
 extension Reservations {
+    /// Marks the code of a default share.
+    private static let defaultFlag: UInt8 = 0x80
+
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         var list: [Reservation] = []
         for _ in 0..<(try reader.integer(UInt8.self)) {
-            list.append(Reservation(try Reservation.Keys(&reader), permille: Int(try reader.integer(UInt16.self))))
+            let code = try reader.integer(UInt8.self)
+            let keys = try Reservation.Keys(code: code & ~Self.defaultFlag, &reader)
+            let permille = Int(try reader.integer(UInt16.self))
+            list.append(Reservation(keys, permille: permille, isDefault: code & Self.defaultFlag != 0))
         }
         guard let valid = try? Reservations(list), valid.list == list else { throw MalformedBytes() }
         self = valid
@@ -124,7 +147,7 @@ extension Reservations {
         buffer.append(UInt8(list.count))
         for reservation in list {
             let (code, text) = reservation.keys.encoded
-            buffer.append(code)
+            buffer.append(reservation.isDefault ? code | Self.defaultFlag : code)
             if let text { buffer.appendShortText(text) }
             buffer.appendInteger(UInt16(reservation.permille))
         }

@@ -14,7 +14,8 @@ package struct SessionMask: Sendable {
 
     /// The standard prefixes always count, because `sessions.prefixes` may leave one out for other reasons than secrecy.
     package init(_ sessions: SessionPrefixes...) {
-        prefixes = (sessions + [.standard]).flatMap(\.prefixes).map { Array($0.utf8) }.sorted { $0.count < $1.count }
+        let texts = (sessions + [.standard]).flatMap { $0.prefixes + $0.tenants.flatMap(\.sessions.prefixes) }
+        prefixes = texts.map { Array($0.utf8) }.sorted { $0.count < $1.count }
     }
 
     /// Where the id begins: after the first session prefix at the key's start or after a colon. Nil if there is none.

@@ -36,6 +36,9 @@ package enum AdminRefusal: Error, Hashable, Sendable {
     /// The refusal of another member. The peer protocol carries only its text.
     case reported(String)
 
+    /// A change of an application, with the whole message.
+    case application(String)
+
     // Drain and undrain.
 
     case drainWhileStopping
@@ -84,7 +87,7 @@ extension AdminRefusal: CustomStringConvertible, CustomDebugStringConvertible {
         case .memberDown(let name): "\(name) is down: restart it, or remove it with 'henge forget'"
         case .memberUnreachable(let name): "\(name) is unreachable from this node"
         case .noAnswer(let name): "\(name) did not answer, but may have acted: check 'henge status'"
-        case .reported(let text): text
+        case .reported(let text), .application(let text): text
         case .drainWhileStopping: "the node is shutting down and cannot be drained"
         case .drainWhileNotUp(let lifecycle): "the node is \(lifecycle) and cannot be drained"
         case .noOtherNode: "no other node is up to take over the slices"

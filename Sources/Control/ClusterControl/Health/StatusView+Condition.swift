@@ -101,7 +101,9 @@ extension StatusView {
             """
         }
         condition.strangers = cluster.membership.strangers(now: now.instant)
-        condition.hasReservations = !cluster.profiles.settings.reservations.isEmpty
+        condition.hasReservations = !cluster.profiles.settings.reservations.addingExplicit(
+            of: cluster.applications.list
+        ).list.isEmpty
         condition.settingsBeingAdopted = settingsBeingAdopted(cluster, now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(cluster, now: now.instant) }
         condition.quorumTrouble = quorumTrouble(cluster, now: now.instant)

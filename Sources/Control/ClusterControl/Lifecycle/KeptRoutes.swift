@@ -23,7 +23,7 @@ package struct KeptRoutes: Hashable, Sendable {
 
     init(_ table: SliceTable) {
         cacheAside = table.profile?.settings.cacheAside ?? CacheAsideSettings()
-        sessions = table.profile?.settings.sessions ?? .standard
+        sessions = (table.profile?.settings.sessions ?? .standard).adding(table.applications.sessions)
         appliedIndex = table.appliedIndex
         var slots: [NodeSlot] = []
         routes.reserveCapacity(table.sliceCount)

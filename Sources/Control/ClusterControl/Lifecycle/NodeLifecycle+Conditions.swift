@@ -16,6 +16,7 @@ extension NodeLifecycle {
         _ recovery: RecoveryState
     ) -> Bool {
         guard cluster.membership.isJoined, !recovery.hasFormed, !cluster.membership.ownRecord.isWitness,
+            !cluster.awaitsApplications,
             publisher.sliceCount(where: { $0 <= PeerTable.ownIndex || !cluster.peers.isReachable($0) }) == 0
         else { return false }
         return recovery.memory.members != nil || cluster.log.hasItsVoters

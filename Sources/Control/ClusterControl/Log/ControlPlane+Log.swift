@@ -20,6 +20,7 @@ extension ControlPlane {
         body(&cluster.localLog.log, call.now.instant, &effects)
         if wasReadable, let text = log.unreadable { call.effects.append(.log(.logUnreadable(text))) }
         followProfile(&call)
+        followApplications(&call)
         refreshLease(&call)
         for effect in effects where !cluster.localLog.isBeingReplaced { carryOut(effect, &call) }
     }

@@ -67,7 +67,7 @@ struct TopologyPublisher: Sendable {
             version: cluster.clusterVersion,
             replicas: cluster.replicas,
             cacheAside: settings.cacheAside,
-            sessions: settings.sessions
+            sessions: cluster.sessions
         )
     }
 
@@ -175,7 +175,7 @@ struct TopologyPublisher: Sendable {
         let before = (self.topology.cacheAside, self.topology.sessions)
         let settings = cluster.profiles.settings
         // After a hot restart, the inherited settings hold until the log has caught up.
-        let (cacheAside, sessions) = keptIndex == nil ? (settings.cacheAside, settings.sessions) : before
+        let (cacheAside, sessions) = keptIndex == nil ? (settings.cacheAside, cluster.sessions) : before
         let topology = publish(
             peers: cluster.peers,
             ring: cluster.ring,

@@ -16,7 +16,9 @@ extension ClusterState {
 
 extension OutageReview.View {
     init(_ cluster: borrowing ClusterState) {
-        self.init(cluster.log, cluster.profiles.settings, now: cluster.clock.now)
+        var settings = cluster.profiles.settings
+        settings.sessions = cluster.sessions
+        self.init(cluster.log, settings, now: cluster.clock.now)
     }
 
     private init(_ log: borrowing ClusterLog, _ settings: ClusterSettings, now: Now) {

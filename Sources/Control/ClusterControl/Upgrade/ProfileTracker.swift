@@ -54,7 +54,12 @@ struct ProfileTracker: Sendable {
     }
 
     /// Call it only once the settings are the log's.
-    mutating func advanceReservations(_ peers: PeerTable, _ rules: ClusterRules, _ call: inout ControlCall) {
-        reservations.advance(settings, peers, rules, &call)
+    mutating func advanceReservations(
+        _ applications: ApplicationList,
+        _ peers: PeerTable,
+        _ rules: ClusterRules,
+        _ call: inout ControlCall
+    ) {
+        reservations.advance(settings, applications, peers, rules, &call)
     }
 }

@@ -4,26 +4,41 @@ import ClusterCore
 import Membership
 import PeerProtocol
 
-/// Decides which reservations this node's store follows: the cluster's, or none while a member has a disk tier.
+/// Decides which reservations this node's store follows: the cluster's and its applications', or none while a member has a disk
+/// tier.
 ///
 /// A store with a disk cannot divide its memory. It would evict reserved items, and the other nodes would follow it.
 struct ReservationTracker: Sendable {
+    private struct Basis: Equatable {
+        var settings: ClusterSettings
+        var applications: ApplicationList
+        var hasDiskTier: Bool
+    }
+
+    /// What `sent` was derived from.
+    private var basis: Basis?
     /// Nil until the first decision. A store that continues from an image keeps its own list until then.
-    private var sent: (list: Reservations, sessions: SessionPrefixes)?
+    private var sent: ReservationMap?
     private var isSuspended = false
 
     mutating func advance(
         _ settings: ClusterSettings,
+        _ applications: ApplicationList,
         _ peers: PeerTable,
         _ rules: ClusterRules,
         _ call: inout ControlCall
     ) {
-        let suspends = !settings.reservations.isEmpty && rules.disksSuspendReservations && Self.hasDiskTier(peers)
+        let hasAny = !settings.reservations.isEmpty || !applications.isEmpty
+        let hasDiskTier = hasAny && rules.disksSuspendReservations && Self.hasDiskTier(peers)
+        let new = Basis(settings: settings, applications: applications, hasDiskTier: hasDiskTier)
+        guard exchange(&basis, with: new) != new else { return }
+        let wanted = settings.reservations.adding(applications)
+        // Nobody has asked for the default shares, so they end without a warning.
+        let suspends = hasDiskTier && wanted.list.contains { !$0.isDefault }
         if !exchange(&isSuspended, with: suspends), suspends { call.effects.append(.log(.reservationsSuspended)) }
-        let list = suspends || !rules.reservesMemory ? Reservations() : settings.reservations
-        guard sent?.list != list || sent?.sessions != settings.sessions else { return }
-        sent = (list, settings.sessions)
-        call.send(.reservations(ReservationMap(list, sessions: settings.sessions)))
+        let list = hasDiskTier || !rules.reservesMemory ? Reservations() : wanted
+        let map = ReservationMap(list, sessions: settings.sessions.adding(applications.sessions))
+        if exchange(&sent, with: map) != map { call.send(.reservations(map)) }
     }
 
     /// A member that is down does not count, because a node that has started since knows nothing of its disk.

@@ -172,8 +172,8 @@ struct Authenticator: ~Copyable {
 
     /// Delivers the result of a password check: the credential, or nil if the login is refused.
     mutating func finishLogin(_ id: UInt64, _ credential: Credential?, _ responder: inout Responder) {
-        // A failed login also ends the session's previous identity.
-        guard let credential, let session = openJobs[id]?.session,
+        // A failed login also ends the session's previous identity. The user may have been revoked since the check.
+        guard let credential, users?.admits(credential) ?? true, let session = openJobs[id]?.session,
             session.storage.pointee.state.mayBecome(credential.user)
         else {
             responder.metrics.counts.pointee.refusedLogins += 1

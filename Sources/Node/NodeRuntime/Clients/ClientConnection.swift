@@ -56,7 +56,7 @@ final class ClientConnection: EventHandler {
     private(set) var loginTimerStart: Instant
     /// When its last reply was sent; nil unless it waits for the client to close. See `linger`.
     private(set) var lingerStart: Instant?
-    /// The users file does not admit the client any more: it is closed between requests.
+    /// The users file does not admit the client any more: nothing more is read, and it is closed once it has its replies.
     var mustLeave = false
     /// Whether a first users file disconnects this client.
     let followsUsersFile: Bool
@@ -149,7 +149,7 @@ final class ClientConnection: EventHandler {
     /// Whether the client has yet to log in or to complete its TLS handshake.
     var isStranger: Bool { session.mustLogIn || tls?.isEstablished == false }
 
-    private var mayRead: Bool { !isAtEnd && !isBlocked && session.mayRead }
+    private var mayRead: Bool { !isAtEnd && !isBlocked && !mustLeave && session.mayRead }
 
     /// Reads once, and passes the session as much as it accepts.
     private func read(_ worker: Worker, isClosing: Bool) {

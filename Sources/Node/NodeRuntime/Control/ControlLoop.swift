@@ -347,6 +347,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             // they learn of the new generation.
             unconfirmed = shared.workers.count
             for worker in shared.workers { worker.post(.confirm) }
+        case .useApplications(let list, let number): shared.use(list, number: number, storage)
+        case .flushApplication(let record): shared.flush(record)
         case .useKeys(let ring):
             shared.adopt(ring)
             linkTable.adopt(ring)

@@ -14,6 +14,8 @@ package protocol NodeStorage: AnyObject, Sendable {
     func store(_ version: ClusterVersion)
     /// Writes the cluster keys to disk. Any thread may call `done`, with true on success.
     func store(_ keyRing: [UInt8], done: @escaping @Sendable (Bool) -> Void)
+    /// Writes the application list to disk. Any thread may call `done`, once, after the first attempt.
+    func store(_ applications: ApplicationList, done: @escaping @Sendable () -> Void)
     /// Persists a write of the cluster log after the earlier ones. Any thread may call `done`, with true on success.
     func store(_ write: LogWrite, done: @escaping @Sendable (Bool) -> Void)
     /// Replaces the cluster log on disk, and calls `done` with true on success.

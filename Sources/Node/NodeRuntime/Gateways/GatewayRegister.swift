@@ -34,9 +34,9 @@ package final class GatewayRegister: Sendable {
     private let latencies = Mutex(GatewayLatencies())
     private let reported = Mutex(Problems())
 
-    func adopt(_ file: GatewayKeys?) {
+    func adopt(_ admitted: [GatewayKey]) {
         var all: [ClusterKey: GatewayKey] = [:]
-        for key in file?.keys ?? [] { if let secret = ClusterKey(material: key.material) { all[secret] = key } }
+        for key in admitted { if let secret = ClusterKey(material: key.material) { all[secret] = key } }
         keys.withLock { $0 = all }
     }
 

@@ -17,9 +17,16 @@ package struct ReservationMap: Hashable, Sendable {
         var number: Int
     }
 
+    /// The numbers of a tenant's sessions and of its other keys; 0 if they have no reservation.
+    private struct Tenant: Hashable {
+        var id: UInt32
+        var number = 0
+        var sessionsNumber = 0
+    }
+
     /// The name of number 0 in reports.
     package static let otherName = "other"
-    static let countMax = Reservations.countMax + 1
+    static let countMax = Reservations.countMax + Reservations.defaultsMax + 1
 
     package let reservations: Reservations
     /// At least 1, for number 0.
@@ -30,21 +37,26 @@ package struct ReservationMap: Hashable, Sendable {
     /// Empty unless sessions have a reservation.
     private let sessions: SessionPrefixes
     private let sessionsNumber: Int
-    private let tenants: [UInt32: Int]
+    /// Sorted by id. Every write of an application searches them, which is faster than a `Dictionary`'s hash.
+    private let tenants: [Tenant]
 
     package init(_ reservations: Reservations = Reservations(), sessions: SessionPrefixes = .empty) {
-        var (prefixes, tenants, sessionsNumber) = ([Prefix](), [UInt32: Int](), 0)
+        var (prefixes, tenants, sessionsNumber) = ([Prefix](), [UInt32: Tenant](), 0)
         for (number, reservation) in zip(1..., reservations.list) {
             switch reservation.keys {
-            case .tenant(let name): tenants[StoredKey.number(ofTenant: name)] = number
+            case .tenant(let name), .tenantSessions(let name):
+                let id = StoredKey.number(ofTenant: name)
+                let field = reservation.keys == .tenant(name) ? \Tenant.number : \Tenant.sessionsNumber
+                tenants[id, default: Tenant(id: id)][keyPath: field] = number
             case .prefix(let prefix): prefixes.append(Prefix(bytes: Array(prefix.utf8), number: number))
             case .sessions: sessionsNumber = number
             }
         }
-        (self.reservations, self.tenants, self.sessionsNumber) = (reservations, tenants, sessionsNumber)
+        (self.reservations, self.sessionsNumber) = (reservations, sessionsNumber)
+        self.tenants = tenants.values.sorted { $0.id < $1.id }
         (count, otherPermille) = (reservations.list.count + 1, Reservation.whole - reservations.permille)
         self.prefixes = prefixes.sorted { $0.bytes.count > $1.bytes.count }
-        self.sessions = sessionsNumber == 0 ? .empty : sessions
+        self.sessions = sessionsNumber == 0 && tenants.values.allSatisfy { $0.sessionsNumber == 0 } ? .empty : sessions
     }
 
     package var isEmpty: Bool { count == 1 }
@@ -53,8 +65,13 @@ package struct ReservationMap: Hashable, Sendable {
         number == 0 ? otherPermille : reservations.list[number - 1].permille
     }
 
-    /// Nil if the tenant has no reservation.
-    package func permille(ofTenant tenant: UInt32) -> Int? { tenants[tenant].map { permille(of: $0) } }
+    /// Nil if the tenant has no reservation, or only a default share.
+    package func permille(ofTenant tenant: UInt32) -> Int? {
+        guard case let number = self.tenant(tenant).number, number > 0, !reservations.list[number - 1].isDefault else {
+            return nil
+        }
+        return permille(of: number)
+    }
 
     package func name(of number: Int) -> String { number == 0 ? Self.otherName : reservations.list[number - 1].name }
 
@@ -73,8 +90,14 @@ package struct ReservationMap: Hashable, Sendable {
     private func match(_ stored: UnsafeRawBufferPointer) -> Int {
         let key = StoredKey.shown(stored)
         for prefix in prefixes where key.starts(with: prefix.bytes) { return prefix.number }
-        if sessions.matches(stored) { return sessionsNumber }
-        return tenants[StoredKey.tenant(of: stored)] ?? 0
+        let tenant = tenant(StoredKey.tenant(of: stored))
+        let number = sessionsNumber != 0 ? sessionsNumber : tenant.sessionsNumber
+        return number != 0 && sessions.matches(stored) ? number : tenant.number
+    }
+
+    private func tenant(_ id: UInt32) -> Tenant {
+        let index = tenants.partitionPoint { $0.id < id }
+        return index < tenants.count && tenants[index].id == id ? tenants[index] : Tenant(id: id)
     }
 
     /// The reservation that has the most memory for its share, and so loses items next. Nil if none has any.

@@ -8,11 +8,12 @@ final class TextClient {
     private let session = ClientSession(token: -1, itemBytesMax: 1 << 20)
     private var input: [UInt8] = []
 
-    init(_ world: World, at process: Process, user: String? = nil) {
+    init(_ world: World, at process: Process, user: String? = nil, tenant: String? = nil) {
         (self.world, self.process) = (world, process)
         world.work(process, process.threads[1]) { plane, _ in
             plane.open(session)
             if let user { plane.open(session, certificate: user) }
+            if let tenant { plane.open(session, administrating: tenant) }
         }
     }
 

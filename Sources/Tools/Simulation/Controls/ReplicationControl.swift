@@ -25,6 +25,10 @@ package enum Invariant: String, Sendable {
     case equalReplicas = "UNEQUAL REPLICAS"
     /// All stores follow the same reservations.
     case equalReservations = "WRONG RESERVATIONS"
+    /// No node with a lease admits an application whose removal was acknowledged.
+    case removedStaysRemoved = "REVOKED"
+    /// An application reads no item of an earlier one with its name.
+    case noInheritedItems = "INHERITED ITEMS"
     case oneHolder = "TWO HOLDERS"
     /// A planned change costs no request.
     case silentChanges = "errors during a planned change"
@@ -129,7 +133,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes + reservations + flushes + localReads + reasons
+        + votes + reservations + flushes + localReads + reasons + apps
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

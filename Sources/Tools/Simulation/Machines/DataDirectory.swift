@@ -10,6 +10,7 @@ struct DataDirectory {
     var peers: [Endpoint] = []
     var memory = ClusterMemory()
     var version = ClusterVersion.first
+    var applications = ApplicationList()
 
     /// An empty directory, with the id that its first start draws.
     init(id: NodeID) {
@@ -24,7 +25,10 @@ struct DataDirectory {
     /// Resets the directory for a node that restarts under another id.
     mutating func renew(as identity: NewIdentity, id: NodeID) {
         switch identity {
-        case .clone: self = DataDirectory(id: id)
+        case .clone:
+            let kept = applications
+            self = DataDirectory(id: id)
+            applications = kept
         case .superseded:
             self.id = id
             logDisk = SimulatedLogDisk()

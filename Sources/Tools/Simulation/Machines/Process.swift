@@ -144,6 +144,10 @@ final class Process {
     /// Nil until the first topology.
     var paths: SimulatedPaths?
     var openMisses: OpenMisses?
+    /// The list by which it admits clients.
+    var applications = ApplicationList()
+    /// Whether a hot restart has started it.
+    var isSuccessor = false
     /// Nil for a node.
     var gateway: SimulatedGateway?
     /// Nil without the disk tier.

@@ -62,6 +62,7 @@ extension World {
         configuration.workers = options.workers
         configuration.changeable = changeableSettings(of: node)
         configuration.newestVersion = node.program
+        configuration.storedApplications = node.directory.applications
         configuration.hasDiskTier = node.disk != nil
         configuration.rules = options.rules.cluster
         configuration.log.raftRules = options.rules.raft
@@ -119,6 +120,7 @@ extension World {
             control: control
         )
         process.hasStartedEmpty = origin == nil && node.disk == nil
+        (process.applications, process.isSuccessor) = (node.directory.applications, handoff != nil)
         if handoff == nil { process.savedStore = kept }
         observeEvictions(at: process, leftOutOf: hasEvicted ? kept : nil)
         let hasRunBefore = node.directory.memory.members != nil

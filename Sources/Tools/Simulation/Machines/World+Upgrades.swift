@@ -74,6 +74,7 @@ extension World {
             settings.compression = CompressionSetting(mode, isAutomatic: KeyHash.mix(draw).isMultiple(of: 2))
         }
         settings.reservations = reservations
+        if node.isMember { settings.applicationSeed = apps.seed }
         (settings.sessions, settings.afterOutage) = (sessions, options.load.afterOutage)
         settings.partition = node.partition
         settings.fenceDelayMilliseconds = node.fenceDelayMilliseconds

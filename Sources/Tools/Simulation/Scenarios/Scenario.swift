@@ -151,6 +151,7 @@ package struct Scenario: Sendable {
         case reserve(Reservations)
         case flood(percent: Int)
         case checkReservations
+        case app(AppStep)
         /// Clients reconnect, to these machines only; to any if there are none.
         case moveClients([Int])
         /// Until the cluster has settled, a second cluster is no failure; then the older must have continued.
@@ -455,6 +456,7 @@ extension Scenario {
         case .reserve(let list): world.reserve(list)
         case .flood(let percent): world.flood(percent: percent)
         case .checkReservations: world.checkReservations()
+        case .app(let step): world.apps.perform(step)
         case .flushAll: world.flushAll()
         case .flushOther: world.flushOther()
         case .flushPrefix(let flush): flush.begin(in: world)
@@ -557,7 +559,7 @@ extension Scenario {
     /// The scenarios that are run by name.
     package static let all =
         basics + recoveries + restarts + ofGateways + ofStrangers + cacheAside + diskTier + outages + brokenLinks
-        + ofLargeClusters + ofSickNodes + ofVotes + ofForgetting + ofReservations + ofFlushes
+        + ofLargeClusters + ofSickNodes + ofVotes + ofForgetting + ofReservations + ofFlushes + ofApps
 
     /// A scenario that is written as a schedule.
     static func scripted(_ name: String, _ schedule: String) -> Scenario {

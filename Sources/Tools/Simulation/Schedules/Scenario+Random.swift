@@ -162,6 +162,7 @@ extension Scenario {
         if !isPlain { scenario.load.hasCompression = KeyHash.mix(seed ^ 0x6c7a_3420).isMultiple(of: 3) }
         if !isPlain { LocalReadDraw.apply(to: &scenario, seed: seed) }
         if !isPlain { ForgettingDraw.apply(to: &scenario, seed: seed, members: machineFaults.members) }
+        if !isPlain { AppStep.draw(into: &scenario, seed: seed) }
         return scenario
     }
 

@@ -14,6 +14,7 @@ extension Scenario.Step {
         case limitSavedStore, clientLoss
         case cutGateways, slewGateways, localRace
         case reserve, flood, checkReservations
+        case app
         case flushPrefix, awaitSweep
         case awaitVoters, keepVoters, awaitRing, awaitMembers
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
@@ -67,6 +68,7 @@ extension Scenario.Step {
         case .reserve(let all): (["reserve"] + all.list.map { "\($0.name) \($0.permille / 10)" }).joined(separator: " ")
         case .flood(let percent): "flood \(percent)"
         case .checkReservations: "checkReservations"
+        case .app(let step): "app " + step.text
         case .flushPrefix(let flush): "flushPrefix " + flush.words.joined(separator: " ")
         case .awaitSweep(let limit): "awaitSweep \(limit)"
         case .loss(let thousandths): "loss \(thousandths)"
@@ -252,6 +254,7 @@ extension Scenario.Step {
         case .reserve: self = try .reserve(parsing: &words)
         case .flood: self = .flood(percent: Int(try words.number("a percentage", in: 1...1000)))
         case .checkReservations: self = .checkReservations
+        case .app: self = .app(try AppStep(&words))
         case .compareReplicas: self = .compareReplicas
         case .compareReadItems: self = .compareReadItems(try words.node())
         case .compareFrequencies: self = .compareFrequencies
@@ -319,6 +322,7 @@ extension Scenario.Step {
         case .awaitVoters(_, _, let nodes): nodes
         case .keepVoters, .awaitRing, .awaitMembers: []
         case .reserve, .flood, .checkReservations: []
+        case .app(let step): step.nodes
         case .flushPrefix, .awaitSweep: []
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
@@ -387,6 +391,7 @@ extension Scenario.Step {
             .auxiliary
         case .awaitVoters, .keepVoters, .awaitRing, .awaitMembers: .none
         case .reserve, .flood, .checkReservations: .none
+        case .app: .none
         case .flushPrefix, .awaitSweep: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,

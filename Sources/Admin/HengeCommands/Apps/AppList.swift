@@ -1,0 +1,39 @@
+import AdminServer
+import ArgumentParser
+import ClusterCore
+
+struct AppList: ContextCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List the applications, with their gateway ports, sessions and shares of the memory."
+    )
+
+    @OptionGroup var client: ClientOptions
+    @Option(name: [.customShort("o"), .customLong("output")], help: "table or json") var output = OutputForm.table
+
+    func run(in context: CommandContext) async throws -> ExitStatus {
+        let list: ApplicationReports = try await client.admin(in: context).get("/v1/apps")
+        try context.show(list, as: output) { columns in
+            list.applications.isEmpty
+                ? Line.sentence("no applications; add one with 'henge app add NAME'", columns: columns)
+                : Self.table(list.applications).lines(columns: columns)
+        }
+        return .done
+    }
+
+    static func table(_ applications: [ApplicationReport]) -> TextTable {
+        func percent(_ share: Double?) -> String {
+            share.flatMap { Int(exactly: ($0 * Double(Reservation.whole)).rounded()) }.map(Reservation.percent) ?? "-"
+        }
+        var table = TextTable(["NAME", "STATE", "PORT", "SHARE", "SESSION SHARE", "SESSIONS"], fit: .sentences)
+        for each in applications {
+            let prefixes = each.sessionPrefixes.isEmpty ? "default" : each.sessionPrefixes.joined(separator: ", ")
+            table.add([
+                each.name, each.state.rawValue, each.port.map { "\($0)" } ?? "-",
+                percent(each.share) + (each.reserved ? " reserved" : ""), percent(each.sessionShare),
+                each.allSessions ? "all" : prefixes,
+            ])
+        }
+        return table
+    }
+}

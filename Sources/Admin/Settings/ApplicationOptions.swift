@@ -1,0 +1,38 @@
+package import ClusterCore
+
+/// Reads the values of `--sessions` and `--reserve` of `henge app`.
+package enum ApplicationOptions {
+    /// `all`, `default`, or prefixes as in `sessions.prefixes`.
+    package static func sessions(_ text: String) throws(SettingsError) -> TenantSessions {
+        if text == "default" { return .prefixes(.empty) }
+        let prefixes = try SettingValue.text(text).asPrefixes()
+        if prefixes == ["all"] { return .all }
+        guard !prefixes.isEmpty, !prefixes.contains(where: ["all", "default", CacheAsideSettings.allKeys].contains)
+        else {
+            throw SettingsError("--sessions: write 'all', 'default', or key prefixes separated by commas")
+        }
+        return .prefixes(SessionPrefixes(prefixes))
+    }
+
+    /// A percentage in tenths; 0 for `default`.
+    package static func permille(_ text: String) throws(SettingsError) -> Int {
+        if text == "default" { return 0 }
+        let range = Reservation.permilleMin...(Reservation.whole - Reservation.permilleMin)
+        guard let share = Units.percentThousandths(text), share.isMultiple(of: 100), range.contains(share / 100) else {
+            throw SettingsError(
+                """
+                --reserve: write 'default', or a percentage from \(Reservation.percent(range.lowerBound)) to \
+                \(Reservation.percent(range.upperBound)) with at most one decimal
+                """
+            )
+        }
+        return share / 100
+    }
+}
+
+extension NodeSettings {
+    /// Whether the cluster has a name such as `henge init` draws.
+    package var isFromInit: Bool {
+        clusterName.hasPrefix("henge-") && clusterName.count == 18 && clusterName.dropFirst(6).allSatisfy(\.isHexDigit)
+    }
+}

@@ -1,0 +1,185 @@
+import Accounts
+package import AdminServer
+import ClusterControl
+import ClusterCore
+import Membership
+import NodeRuntime
+import Settings
+
+// The routes that list, change and export the applications.
+
+extension Administration: ApplicationAdministration {
+    /// The gateways of `henge app add` have ports from so far above the cluster port. `henge init` counts from just above that
+    /// port, and neither knows what the other has given out.
+    private static let portOffset = 1009
+
+    package func applications() async throws(AdministrationError) -> ApplicationReports {
+        let view = try await applicationView()
+        let shares = view.reserved.adding(view.list)
+        return ApplicationReports(view.list.records.map { report($0, view, shares) }.filter { $0.state != .removed })
+    }
+
+    package func exportApplications() async throws(AdministrationError) -> ExportedApplications {
+        guard await node.snapshot()?.hasLease == true else {
+            throw .unavailable("\(nodeSettings.name) has no quorum, so its list may be outdated: run 'henge status'")
+        }
+        return ExportedApplications(cluster: nodeSettings.clusterName, records: try await applicationView().list.text)
+    }
+
+    package func change(
+        _ action: ApplicationRequest.Action,
+        _ request: ApplicationRequest
+    ) async throws(AdministrationError) -> ApplicationOutcome {
+        let isDryRun = request.dryRun == true
+        let record: ApplicationRecord
+        switch await node.change(try await parsed(action, request), isDryRun: isDryRun) {
+        case .success(let changed): record = changed
+        case .failure(let refusal): throw .refused(check: "application", detail: refusal.description)
+        }
+        let deadline = ContinuousClock.now + .seconds(ApplicationRequest.secondsMax)
+        var view = try await applicationView()
+        while !isDryRun, view.pending.contains(record.name), ContinuousClock.now < deadline,
+            (try? await Task.sleep(for: .milliseconds(20))) != nil
+        {
+            view = try await applicationView()
+        }
+        view.list.merge(record)
+        guard let result = view.list[record.name], (result.added, result.removed) == (record.added, record.removed)
+        else {
+            throw .unavailable("another change of \(record.name) has overtaken this one: see 'henge app list'")
+        }
+        let own = node.shared.configuration.own.cluster.description
+        return ApplicationOutcome(
+            report(result, view, view.reserved.adding(view.list)),
+            cluster: nodeSettings.clusterName,
+            seeds: nodeSettings.seeds.isEmpty ? [own] : nodeSettings.seeds.map(\.description),
+            authority: action == .add ? authority : nil
+        )
+    }
+
+    /// For `henge doctor`. If all nodes were reinstalled from their bundle, the applications in its files would return.
+    var outdatedSeedWarning: String? {
+        guard nodeSettings.isFromInit else { return nil }
+        let seed = node.shared.applicationSeed
+        let names = node.shared.applications.records.filter { record in
+            guard record.exists else { return seed[record.name]?.exists == true }
+            return seed[record.name].map {
+                ($0.added, $0.access, $0.options) != (record.added, record.access, record.options)
+            }
+                ?? true
+        }.map(\.name)
+        if names.isEmpty { return nil }
+        return """
+            the installed bundle lacks changes of \(names.prefix(5).joined(separator: ", "))\(names.count > 5 ? " and more" : ""), \
+            which a reinstallation of all nodes would undo: run 'henge app export', and 'henge setup' with the new node.bundle
+            """
+    }
+
+    private func applicationView() async throws(AdministrationError) -> ApplicationView {
+        guard let view = await node.applicationView() else { throw .unavailable("the node has stopped") }
+        return view
+    }
+
+    private func report(
+        _ record: ApplicationRecord,
+        _ view: ApplicationView,
+        _ shares: Reservations
+    ) -> ApplicationReport {
+        let isPending = view.pending.contains(record.name)
+        var report = ApplicationReport(
+            name: record.name,
+            state: record.exists ? (isPending ? .changing : .active) : (isPending ? .removing : .removed)
+        )
+        if record.added > ApplicationRecord.takeoverStamp { report.addedUnixMilliseconds = record.added }
+        if record.port > 0 { report.port = Int(record.port) }
+        (report.allSessions, report.sessionPrefixes) = (
+            record.options.sessions == .all, record.options.sessions.prefixes
+        )
+        // A disk tier suspends all reservations. A witness has no store that would show it.
+        guard nodeSettings.isWitness || node.shared.reservationReports.count > 0 else { return report }
+        func share(_ keys: Reservation.Keys) -> Double? {
+            shares.permille(of: keys).map { Double($0) / Double(Reservation.whole) }
+        }
+        (report.share, report.sessionShare) = (share(.tenant(record.name)), share(.tenantSessions(record.name)))
+        report.reserved = shares.list.contains { $0.keys == .tenant(record.name) && !$0.isDefault }
+        return report
+    }
+
+    /// `henge setup` installs it beside the users file.
+    private var authority: String? {
+        guard let users = nodeSettings.usersFile, let slash = users.lastIndex(of: "/"), nodeSettings.isFromInit,
+            let text = try? TextFile.read(users[...slash] + "ca.pem")
+        else { return nil }
+        return text.contains("PRIVATE KEY") ? nil : text
+    }
+
+    // MARK: - Requests
+
+    private func parsed(
+        _ action: ApplicationRequest.Action,
+        _ request: ApplicationRequest
+    ) async throws(AdministrationError) -> ApplicationChange {
+        if let problem = ApplicationRecord.problem(name: request.name) { throw .malformed(problem) }
+        var change =
+            switch action {
+            case .add: ApplicationChange(try addition(request, to: try await applicationView().list), request.name)
+            case .set: ApplicationChange(.set, request.name)
+            case .remove: ApplicationChange(.remove, request.name)
+            }
+        do throws(SettingsError) {
+            if let text = request.sessions { change.sessions = try ApplicationOptions.sessions(text) }
+            if let text = request.reserve { change.permille = try ApplicationOptions.permille(text) }
+        } catch {
+            throw .malformed(error.description)
+        }
+        return change
+    }
+
+    private func addition(
+        _ request: ApplicationRequest,
+        to list: ApplicationList
+    ) throws(AdministrationError) -> ApplicationChange.Action {
+        let name = request.name
+        guard let user = request.user.flatMap(Credential.init(line:)), user.application == name,
+            user.password?.memoryBytes ?? 0 <= PasswordHash.usualMemoryBytes,
+            let key = request.gatewayKey.flatMap(GatewayKey.init(line:)), key.application == name
+        else {
+            throw .malformed(
+                "'user' and 'gatewayKey' must be lines of the two files, with \(name) as name and as tenant"
+            )
+        }
+        guard let users = node.shared.users, node.shared.activeKey != nil else {
+            throw .refused(
+                check: "application",
+                detail: "applications need client.users-file and a cluster key on all nodes; 'henge init' sets both up"
+            )
+        }
+        // The addition would flush a hand-written tenant, or lose against its user.
+        let tenant = node.shared.tenantNames[StoredKey.number(ofTenant: name)]
+        if list[name]?.exists != true, users[name] != nil || (list[name] == nil && tenant != nil) {
+            throw .refused(
+                check: "application",
+                detail:
+                    "the files or listeners of \(nodeSettings.name) have a user or tenant \(tenant ?? name): choose another name"
+            )
+        }
+        guard tenant != nil || users.tenants.count < Users.tenantsMax else {
+            throw .refused(
+                check: "application",
+                detail: "the cluster has the most tenants, \(Users.tenantsMax): remove one"
+            )
+        }
+        guard let port = (request.port ?? freePort(for: name, in: list)).flatMap(UInt16.init(exactly:)), port > 0,
+            port < .max
+        else { throw .malformed("the gateways need a port from 1 to \(UInt16.max - 1): pass one with --port") }
+        return .add(ApplicationRecord.Access(users: [user.line], gatewayKeys: [key.line]), port: port)
+    }
+
+    /// A gateway has its admin port after its client port. No name gets the ports of another, even after its removal.
+    private func freePort(for name: String, in list: ApplicationList) -> Int? {
+        if let port = list[name]?.port, port > 0 { return Int(port) }
+        let taken = Set(list.records.flatMap { [Int($0.port), Int($0.port) + 1] })
+        return stride(from: Int(nodeSettings.clusterListen.port) + Self.portOffset, to: Int(UInt16.max), by: 2)
+            .first { !taken.contains($0) && !taken.contains($0 + 1) }
+    }
+}

@@ -1,0 +1,36 @@
+import Accounts
+import CacheNode
+import ClusterControl
+package import ClusterCore
+
+// Carries out the control plane's effects about applications.
+
+extension SharedState {
+    /// The applications that this node enforces.
+    package var applications: ApplicationList { admissions.present.applications }
+
+    /// The applications in this node's files.
+    package var applicationSeed: ApplicationList { admissions.present.seed }
+
+    /// Refuses at once whom the list does not admit. The control plane is told when the disk and all workers have had it.
+    func use(_ list: ApplicationList, number: UInt64, _ storage: any NodeStorage) {
+        admissions.update({ $0.applications = list }, enforce: enforce)
+        storage.store(list) { [self] in
+            afterWorkers { [self] in control.post(.ask { plane, _ in plane.applicationsApplied(number: number) }) }
+        }
+    }
+
+    /// Calls `body` when the workers from that one on have taken their present messages.
+    private func afterWorkers(from index: Int = 0, _ body: @escaping @Sendable () -> Void) {
+        guard index < workers.count else { return body() }
+        workers[index].post(.call { [self] in afterWorkers(from: index + 1, body) })
+    }
+
+    func flush(_ record: ApplicationRecord) {
+        let finish: @Sendable (PrefixFlushResult) -> Void = { [control] result in
+            let isDone = result == .done
+            control.post(.ask { plane, now in plane.applicationFlushed(record, isDone: isDone, now: now.instant) })
+        }
+        workers[0].post(.flush(FlushFilter(tenant: StoredKey.number(ofTenant: record.name)), finish: finish))
+    }
+}
