@@ -10,6 +10,7 @@ extension ScriptedNode {
             var row = TenantList.Tenant(name: "shop")
             (row.rates.reads, row.bytes, row.reservedBytes) = (hosts.map(\.reads).reduce(0, +), 1 << 20, 2 << 20)
             row.hostNames = hosts.map(\.name)
+            row.missReasons = hosts.count == 1 ? ["expired": 2] : ["evicted": 3, "expired": 2]
             row.hosts = hosts.map { name, reads in
                 var host = TenantList.Host(name: name)
                 (host.rates.reads, host.connections) = (reads, 1)
@@ -58,6 +59,7 @@ extension ScriptedNode {
         let words = lines.suffix(2).map { $0.split(separator: " ").joined(separator: " ") }
         #expect(words == ["web2 40 - - 0 2 0.7.0 10.0.0.2", "a?[2J 30 - - 0 1 - -"])
         for fact in ["requests 70/s", "memory 2.0M", "reserved 4.0M"] { #expect(lines.contains { $0.contains(fact) }) }
+        #expect(lines.contains { $0 == "misses expired 4/s, evicted 3/s" })
     }
 
     @Test func `keys follows the cursor over an empty page, and keeps each key on one line`() async throws {

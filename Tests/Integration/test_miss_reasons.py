@@ -29,6 +29,9 @@ class MissReasonsTest(Gateways):
         report = json.loads(self.ask(cluster, "key", key, "--tenant", "shop", "-o", "json"))
         return report.get("reason"), report.get("removedUnixMilliseconds"), report["otherTenants"]
 
+    def explanation(self, cluster: Cluster, key: str) -> str:
+        return json.loads(self.ask(cluster, "key", key, "--tenant", "shop", "-o", "json"))["explanation"]
+
     def test_each_reason_is_named_counted_and_kept_through_hot_restarts(self) -> None:
         self.add_teams()
         users = ("--users-file", str(self.file))
@@ -38,6 +41,9 @@ class MissReasonsTest(Gateways):
         began = time.time()
         shop.set("flushed", "v")
         self.assertEqual(shop.ask("flush_all"), "OK")
+        self.assertEqual(blog.ask("flush_all"), "OK")
+        named = "A flush removed the item: flush_all of shop from g1 by shop."
+        self.assertEqual(self.explanation(cluster, "flushed"), named)
         for key in ("deleted", "page:1", "expired", "present"):
             shop.set(key, "v")
         blog.set("post", "v")
@@ -50,6 +56,9 @@ class MissReasonsTest(Gateways):
             series = f'henge_miss_reasons_total{{tenant="shop",reason="{reason}"}}'
             counted = sum(cluster.metrics(name)[series] for name in ("n1", "n2"))
             self.assertEqual(counted, list(REASONS.values()).count(reason), reason)
+        shown = json.loads(self.ask(cluster, "app", "show", "shop", "-o", "json"))
+        self.assertEqual(set(shown["tenant"]["missReasons"]), set(REASONS.values()))
+        self.assertRegex(self.explanation(cluster, "page:1"), "^A flush .*: flush of shop with prefix 'page:' from ")
         answers = {key: self.why(cluster, key) for key in REASONS}
         self.assertEqual({key: answer[0] for key, answer in answers.items()}, REASONS)
         self.assertAlmostEqual((answers["flushed"][1] or 0) / 1000, began, delta=5)
@@ -61,3 +70,4 @@ class MissReasonsTest(Gateways):
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
             cluster.wait_settled()
         self.assertEqual({key: self.why(cluster, key) for key in REASONS}, answers)
+        self.assertEqual(self.explanation(cluster, "flushed"), named)

@@ -10,9 +10,13 @@ import Settings
 // The admin request that inspects a key, and says why it has no item.
 
 extension Administration {
+    /// How long a gateway's report of a flush may take to reach its node.
+    private static let flushReportMilliseconds: UInt64 = 250
+
     package func inspect(_ key: NamedKey, _ reach: Reach) async throws(AdministrationError) -> KeyReport {
         guard let place = await node.placement(of: key.stored) else { throw .unavailable("the node has stopped") }
-        if reach == .cluster, !nodeSettings.isWitness { try check(tenant: key.tenant) }
+        let isKnown = node.shared.knownTenants.values.contains { $0 == key.tenant }
+        if reach == .cluster, !nodeSettings.isWitness, !isKnown { try check(tenant: key.tenant) }
         let own = nodeSettings.name
         let inSync = (place.primary.map { [$0] } ?? []) + place.successors
         let names = reach == .node ? [own] : inSync + place.resyncing.filter { !inSync.contains($0) }
@@ -53,7 +57,16 @@ extension Administration {
     /// - Parameter time: the start of the second in which the flush reached the key's slice, or in which a delayed flush
     ///   was due. It is in cluster time.
     private func origin(ofFlushAt time: UInt64, _ key: NamedKey, _ place: KeyPlacement) async -> String? {
-        place.outageFlushedAt.map { $0 / 1000 } == time / 1000 ? "The cluster flushed the item after an outage." : nil
+        // The event of a flush that has just ended may still be on its way from a gateway.
+        if node.shared.now.unixMilliseconds < time + 1000 + Self.flushReportMilliseconds {
+            try? await Task.sleep(nanoseconds: Self.flushReportMilliseconds * 1_000_000)
+        }
+        await eventKeeper.collectNotes()
+        let events = await eventsOfCluster().events
+        let sessions = node.shared.topology?.sessions ?? .empty
+        let isSession = key.stored.withUnsafeBytes { sessions.matches($0) }
+        return FlushOrigin(of: key, isSession: isSession, removedAt: time)
+            .sentence(events: events, outageFlushedAt: place.outageFlushedAt)
     }
 
     private func withShard<Result>(of hash: UInt64, _ body: (inout ShardPlane) -> Result) -> Result {

@@ -516,6 +516,11 @@ package final class Administration: NodeAdministration {
     package func events(_ reach: Reach, changes: [ChangeReport]) async -> EventList {
         await eventKeeper.collect(changes: changes)
         guard reach == .cluster else { return await eventKeeper.ownEvents }
+        return await eventsOfCluster()
+    }
+
+    /// This node's events, and those that the other members have not shared yet.
+    func eventsOfCluster() async -> EventList {
         let living = await node.otherLivingMembers()
         let reports: [String: EventList] = await others.ask("/v1/events?changes", of: living)
         return await eventKeeper.events(with: Array(reports.values))

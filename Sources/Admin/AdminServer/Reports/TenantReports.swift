@@ -17,6 +17,8 @@ package struct TenantList: Codable, Hashable, Sendable {
         package var name: String
         /// `errors` include values that were too large, and `evictions` those of replicas.
         package var rates = Rates()
+        /// Misses per second at the keys' primaries, by each `KeyReport.Reason` that has occurred.
+        package var missReasons: [String: Double] = [:]
         package var connections = 0
         /// In memory and on disk, with replicas.
         package var items = 0
@@ -48,6 +50,7 @@ package struct TenantList: Codable, Hashable, Sendable {
             for part in parts {
                 (sum.connections, sum.items) = (sum.connections &+ part.connections, sum.items &+ part.items)
                 sum.bytes &+= part.bytes
+                sum.missReasons.merge(part.missReasons) { $0 + $1 }
                 if let bytes = part.reservedBytes { sum.reservedBytes = (sum.reservedBytes ?? 0) &+ bytes }
             }
             sum.hostNames = Set(parts.flatMap(\.hostNames)).sorted()

@@ -5,16 +5,17 @@ import ClusterCore
 enum TenantText {
     /// The table of `henge top`, without rows.
     static func table(title: String) -> TextTable {
-        let head = [title, "REQS/S", "HITS", "P99", "ERR/S", "MEMORY", "HOSTS", "FLUSHED", "EVICT/S", "CONNS"]
-        return TextTable(head, fit: .names(column: 0, spare: 4))
+        let head = [title, "REQS/S", "HITS", "P99", "ERR/S", "MEMORY", "HOSTS", "FLUSHED"]
+        return TextTable(head + ["MISSES", "EVICT/S", "CONNS"], fit: .names(column: 0, spare: 5))
     }
 
     static func cells(_ tenant: TenantList.Tenant, now: UInt64) -> [String] {
-        [tenant.name] + cells(tenant.rates) + [
-            memory(tenant), Readable.count(tenant.hostNames.count),
-            tenant.lastFlush.map { CompactText.ago($0.lastUnixMilliseconds ?? $0.unixMilliseconds, now: now) } ?? "-",
+        let flushed = tenant.lastFlush.map { CompactText.ago($0.lastUnixMilliseconds ?? $0.unixMilliseconds, now: now) }
+        let rest: [String] = [
+            memory(tenant), Readable.count(tenant.hostNames.count), flushed ?? "-", misses(tenant).first ?? "-",
             CompactText.rate(tenant.rates.evictions), Readable.count(tenant.connections),
         ]
+        return [tenant.name] + cells(tenant.rates) + rest
     }
 
     /// One application with its hosts.
@@ -26,7 +27,10 @@ enum TenantText {
             "items \(Readable.count(tenant.items))", "memory \(Readable.bytes(tenant.bytes))",
             "reserved \(tenant.reservedBytes.map(Readable.bytes) ?? "none")",
         ]
-        let head = Line.facts(facts, columns: columns) + [Line("")]
+        var head = Line.facts(facts, columns: columns)
+        let reasons = misses(tenant).joined(separator: ", ")
+        if !reasons.isEmpty { head += Line.sentence(reasons, label: "misses ", columns: columns) }
+        head.append(Line(""))
         guard let hosts = tenant.hosts, !hosts.isEmpty else { return head + [Line("no client is connected", .faint)] }
         let titles = ["HOST", "REQS/S", "HITS", "P99", "ERR/S", "CONNS", "GATEWAY", "ADDRESS"]
         var table = TextTable(titles, fit: .names(column: 0, spare: 1))
@@ -42,6 +46,12 @@ enum TenantText {
             CompactText.rate(rates.requests), CompactText.percent(rates.hitRatio),
             CompactText.latency(microseconds: rates.p99.map { Double($0) }), CompactText.rate(rates.errors),
         ]
+    }
+
+    /// Such as "evicted 12/s", the most frequent reason first.
+    private static func misses(_ tenant: TenantList.Tenant) -> [String] {
+        let sorted = tenant.missReasons.sorted { $0.value == $1.value ? $0.key < $1.key : $0.value > $1.value }
+        return sorted.map { "\($0.key) \(CompactText.rate($0.value))/s" }
     }
 
     private static func memory(_ tenant: TenantList.Tenant) -> String {

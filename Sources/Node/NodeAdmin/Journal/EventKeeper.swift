@@ -80,7 +80,7 @@ actor EventKeeper {
     func collect(changes: [ChangeReport]) async {
         await load()
         if exchange(&lastChanges, with: changes) != changes { journal.record(changes) }
-        for note in node.shared.tenantRegister.takeNotes() { await record(event(of: note)) }
+        await collectNotes()
         guard let members = await node.journal(), members.total > lastMemberEvent else { return }
         // An event has only the id of a suspect's accuser, so look up its name for display.
         let records = await node.members().map(\.record)
@@ -89,6 +89,11 @@ actor EventKeeper {
         let reports = news.map { entry in EventReport(entry) { id in records.first { $0.id == id }?.name ?? "\(id)" } }
         journal.record(members: reports, skipped: first.number - lastMemberEvent - 1)
         lastMemberEvent = members.total
+    }
+
+    /// Takes only the new flushes and gateways' events.
+    func collectNotes() async {
+        for note in node.shared.tenantRegister.takeNotes() { await record(event(of: note)) }
     }
 
     /// Call it each second.

@@ -57,7 +57,7 @@ enum Metrics {
         let counters = shared.shardCounters()
         cluster(snapshot, facts, counters, shared.encryptionMetrics, &page)
         flushes(rules: shared.shards?.flushRuleCount() ?? 0, counters, &page)
-        misses(shared.shards?.missCounts() ?? MissCounts(), tenants: shared.tenantNames, &page)
+        misses(shared.shards?.missCounts() ?? MissCounts(), tenants: shared.knownTenants, &page)
         upgrade(snapshot.upgrade, &page)
         peers(snapshot.members.filter { !$0.isOwn }, shared, &page)
         task(snapshot.ownDrain, &page)

@@ -1,5 +1,6 @@
 import AdminServer
 import CacheNode
+import CacheStore
 import ClusterCore
 import NodeRuntime
 import PeerProtocol
@@ -37,6 +38,7 @@ final class TenantReporter: Sendable {
     private let node: Node
     private let others: MemberReports
     private let namingAt = Mutex(Instant(nanoseconds: 0))
+    private let missWindow = Mutex(MissWindow(now: SystemClock.monotonic()))
 
     init(node: Node, others: MemberReports) { (self.node, self.others, shared) = (node, others, node.shared) }
 
@@ -44,6 +46,8 @@ final class TenantReporter: Sendable {
     func advance() async {
         let now = SystemClock.monotonic()
         shared.withWatchQueues { $0.expireSubscriptions(now: now) }
+        let misses = shared.shards?.missCounts() ?? MissCounts()
+        missWindow.withLock { $0.advance(to: now, counts: misses) }
         let (stored, named) = (shared.collectTenantShares().keys, shared.tenantNames)
         // A learned name expires, so it is asked for again.
         if stored.contains(where: { named[$0] == nil }), namingAt.withLock({ $0 <= now }) {
@@ -67,6 +71,8 @@ final class TenantReporter: Sendable {
     func rows(named wanted: String?) -> [TenantList.Tenant] {
         let (shares, reservations) = (shared.collectTenantShares(), shared.reservationReports)
         let (sources, seconds) = hosts()
+        let window = missWindow.withLock { $0 }
+        let (misses, now) = (shared.shards?.missCounts() ?? MissCounts(), SystemClock.monotonic())
         return shared.knownTenants.filter { wanted ?? $0.value == $0.value }.map { number, name in
             var (row, sum) = (TenantList.Tenant(name: name), TenantCounts())
             var hosts: [TenantList.Host] = []
@@ -77,6 +83,7 @@ final class TenantReporter: Sendable {
                 hosts.append(host)
             }
             row.rates = TenantRow(tenant: number, sum).rates(seconds: seconds)
+            row.missReasons = window.rates(of: number, counts: misses, now: now)
             (row.connections, row.hostNames) = (hosts.map(\.connections).reduce(0, +), hosts.map(\.name))
             (row.items, row.bytes) = shares[number] ?? (0, 0)
             let reserved = reservations.filter { ["tenant:\(name)", "sessions:\(name)"].contains($0.name) }
