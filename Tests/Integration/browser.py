@@ -27,16 +27,20 @@ _OVERFLOWING = """
         .filter(box => box.scrollWidth > box.clientWidth).map(box => box.innerText.slice(0, 40))
 """
 # Puts a stream in the place of /v1/live that brings what is put into `told`, and the overview again and again.
+# What is put into `answers` is the response of a resource, whatever the query.
 _MADE_UP_STREAM = r"""
     window.told = {};
+    window.answers = {};
     const realFetch = fetch;
     const round = () => Object.entries(told).map(([name, data]) => `event: ${name}\ndata: ${data}\n\n`).join('');
     const start = stream => setInterval(() => {
         stream.enqueue(new TextEncoder().encode(round()));
         told = told.overview ? {overview: told.overview} : {};
     }, 500);
-    window.fetch = async (address, options) =>
-        address === 'v1/live' ? new Response(new ReadableStream({start})) : realFetch(address, options);
+    window.fetch = async (address, options) => {
+        const body = address === 'v1/live' ? new ReadableStream({start}) : answers[address.split(/[/?]/)[1]];
+        return body ? new Response(body) : realFetch(address, options);
+    };
 """
 
 
@@ -91,6 +95,9 @@ class Browser:
 
     def tell(self, **reports: dict) -> None:
         self.run("Object.assign(told, arguments[0])", {name: json.dumps(data) for name, data in reports.items()})
+
+    def answer(self, **reports: dict) -> None:
+        self.run("Object.assign(answers, arguments[0])", {name: json.dumps(data) for name, data in reports.items()})
 
     # MARK: what is seen
 

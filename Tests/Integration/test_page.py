@@ -15,6 +15,7 @@ from typing import Iterator
 import support
 from browser import ENTER, ESCAPE, HOME, LEFT, RIGHT, Browser
 from harness import nodes
+from harness.gateways import Gateway
 from harness.nodes import Node
 from support import NetworkTest, reports
 from test_tls import Authority
@@ -156,6 +157,36 @@ class PageTest(Visits):
             page.check(title, unanswered=title == "gone")
             bring_back("n1")
             page.lacks("#connection .banner, .old")
+
+    def test_page_shows_an_application_and_explains_its_key(self) -> None:
+        self.add_teams()
+        users = ("--users-file", str(self.file))
+        cluster = self.cluster(1, seeds=False, arguments=(*users, "--reserve", "tenant:shop=25%"))
+        gateway = self.enterContext(Gateway(cluster, "web1", arguments=users))
+        shop, node = self.talk(gateway.client, ("shop", PASSWORD)), cluster.node("n1")
+        self.assertEqual((shop.set("cart:7", "v"), shop.ask("flush_all")), ("STORED", "OK"))
+        self.keep_asking(node, ["ms user:1 1\r\nx", "mg user:1 v", "mg cart:7 v"], login=("shop", PASSWORD))
+        self.keep_asking(node, ["ms post:1 1\r\nx"], login=("blog", PASSWORD))
+        page = Browser(self, node)
+        page.shows("#applications [data-id='row shop']", "ago, web1")
+        self.assertCountEqual(page.texts("#applications [data-do=choose-application]"), ["shop", "blog"])
+        page.press("#applications [value=shop]")
+        page.shows("#application-hosts", "web1")
+        page.shows("#application-hosts", "127.0.0.1")
+        page.shows("#application-events", "flush_all of shop from web1")
+        page.shows("#application-prefixes", "user")
+        self.assertNotIn("post", page.text("#application-prefixes"))
+        page.shows("#applications .chart .whole")
+        page.shows("#applications [data-id='row shop']", "100 % flushed")
+        page.press("#application-key input", "cart:7")
+        page.shows("#application-key .reason", "A flush removed the item: flush_all of shop from web1 by shop.")
+        page.check("application")
+
+        page.press("#applications [value=blog]")
+        page.shows("#application-prefixes", "post")
+        self.assertEqual(page.texts("#application-key .found *"), [])
+        page.press("#application-key input", "user:1")
+        page.shows("#application-key .reason", "Other tenants have a key of this name: shop.")
 
     def test_page_shows_what_clients_send_as_text(self) -> None:
         token = self.token("admin")
@@ -374,6 +405,65 @@ class MadeUpPageTest(Visits):
         page.check("100-nodes")
         page.click("#nodes [data-do=more]")
         self.assertEqual(page.count("#nodes .name"), 100)
+
+    @support.long
+    def test_page_has_room_for_100_applications_whose_names_stay_text(self) -> None:
+        page, now = self.page, self.NOW * 1000
+        self.assertEqual(page.count("#applications"), 0)
+        names = [MARKUP, "W" * 63, "__proto__", *(f"app{index}" for index in range(3, 100))]
+        flush = {"unixMilliseconds": now - 1_800_000, "type": "flush", "host": MARKUP, "detail": MARKUP, "times": 3}
+        hosts = [{"name": name, "version": MARKUP, "connections": 9, "rates": self.RATES} for name in names[:50]]
+        figures = {"connections": 450, "items": 9000, "bytes": 700 << 20, "reservedBytes": 900 << 20, "hosts": hosts}
+        reasons = {"expired": 1, "too_large": 3, MARKUP: 0}
+        figures |= {"missReasons": reasons, "hostNames": names[:50], "lastFlush": flush}
+        samples = [
+            {"unixSeconds": self.NOW - 60 * age, "rates": self.RATES, "bytes": age << 20, "members": 6, "told": 6}
+            for age in reversed(range(1440))
+        ]
+        key = report_of(self.node, "key?key=k") | {"reason": "flushed", "explanation": MARKUP, "otherTenants": [MARKUP]}
+        page.answer(history={"samples": samples}, events={"events": [flush], "changes": []}, key=key)
+
+        def rank(ranked: list[str], seconds: int) -> None:
+            rows = [
+                figures | {"name": name, "rates": self.RATES | {"reads": 9000 - 50 * place, "errors": place}}
+                for place, name in enumerate(ranked)
+            ]
+            page.answer(tenants={"tenants": rows, "missingMembers": [f"n{seconds}"]})
+            page.tell(overview=self.overview | {"unixMilliseconds": now + 1000 * seconds})
+            page.shows("#applications", f"No report from n{seconds}:")
+
+        def listed() -> list[str]:
+            return page.each("[data-do=choose-application]", "one.value")
+
+        rank(names, 10)
+        self.assertEqual(listed(), names[:8])
+        page.shows("#applications td", "75 % too large")
+        page.press("[data-do=choose-application]")
+        page.shows("#application-hosts", "all 50 hosts")
+        page.shows("#application-events", f"{MARKUP} (3 times)")
+        page.point_at("#applications .chart")
+        page.shows("#application-moment", MARKUP)
+        page.press("[data-do=application-span]", "up to a d")
+        page.type(ESCAPE)
+        page.shows("#applications h2", "Last day")
+        page.press("#application-key input", "k")
+        page.shows("#application-key .reason", MARKUP)
+        # While an application is open, the rows keep their places and the field keeps its text.
+        rank(names[::-1], 20)
+        self.assertEqual((listed(), page.each(":focus", "one.value")), (names[:8], ["k"]))
+        self.assertEqual(page.run("return document.images.length"), 0)
+        page.check("100-applications")
+
+        page.click("[data-do=choose-application]")
+        self.assertEqual(listed(), names[::-1][:8])
+        page.tab_to("[data-do=order-applications]")
+        page.type("by e")
+        self.assertEqual(listed(), names[:8])
+        page.click("#applications [data-do=more]")
+        self.assertEqual(listed(), names)
+        page.click("[data-do=filter-applications]")
+        page.type("APP42")
+        self.assertEqual(listed(), ["app42"])
 
     @support.long
     def test_page_shows_disk_tiers_only_where_there_are_some(self) -> None:

@@ -21,6 +21,12 @@ static const unsigned char acts_js[] = {
 static const unsigned char api_js[] = {
 #embed "Files/api.js"
 };
+static const unsigned char application_js[] = {
+#embed "Files/application.js"
+};
+static const unsigned char applications_js[] = {
+#embed "Files/applications.js"
+};
 static const unsigned char cache_aside_js[] = {
 #embed "Files/cache-aside.js"
 };
@@ -48,6 +54,9 @@ static const unsigned char members_js[] = {
 static const unsigned char memory_js[] = {
 #embed "Files/memory.js"
 };
+static const unsigned char misses_js[] = {
+#embed "Files/misses.js"
+};
 static const unsigned char nodes_js[] = {
 #embed "Files/nodes.js"
 };
@@ -65,6 +74,9 @@ static const unsigned char state_js[] = {
 };
 static const unsigned char tasks_js[] = {
 #embed "Files/tasks.js"
+};
+static const unsigned char timeline_js[] = {
+#embed "Files/timeline.js"
 };
 static const unsigned char traffic_js[] = {
 #embed "Files/traffic.js"
@@ -86,6 +98,8 @@ static const cdashboard_file files[] = {
     {"/access.js", JAVASCRIPT, CONTENT(access_js)},
     {"/acts.js", JAVASCRIPT, CONTENT(acts_js)},
     {"/api.js", JAVASCRIPT, CONTENT(api_js)},
+    {"/application.js", JAVASCRIPT, CONTENT(application_js)},
+    {"/applications.js", JAVASCRIPT, CONTENT(applications_js)},
     {"/cache-aside.js", JAVASCRIPT, CONTENT(cache_aside_js)},
     {"/chart.js", JAVASCRIPT, CONTENT(chart_js)},
     {"/dom.js", JAVASCRIPT, CONTENT(dom_js)},
@@ -95,12 +109,14 @@ static const cdashboard_file files[] = {
     {"/live.js", JAVASCRIPT, CONTENT(live_js)},
     {"/members.js", JAVASCRIPT, CONTENT(members_js)},
     {"/memory.js", JAVASCRIPT, CONTENT(memory_js)},
+    {"/misses.js", JAVASCRIPT, CONTENT(misses_js)},
     {"/nodes.js", JAVASCRIPT, CONTENT(nodes_js)},
     {"/page.js", JAVASCRIPT, CONTENT(page_js)},
     {"/parts.js", JAVASCRIPT, CONTENT(parts_js)},
     {"/ring.js", JAVASCRIPT, CONTENT(ring_js)},
     {"/state.js", JAVASCRIPT, CONTENT(state_js)},
     {"/tasks.js", JAVASCRIPT, CONTENT(tasks_js)},
+    {"/timeline.js", JAVASCRIPT, CONTENT(timeline_js)},
     {"/traffic.js", JAVASCRIPT, CONTENT(traffic_js)},
     {"/verdict.js", JAVASCRIPT, CONTENT(verdict_js)},
     {"/words.js", JAVASCRIPT, CONTENT(words_js)},

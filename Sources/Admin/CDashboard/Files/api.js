@@ -31,7 +31,7 @@ export async function request(resource, {query = {}, body, token = keptToken(), 
 export const ask = async (resource, options) => (await request(resource, options)).json();
 
 // Fetches a resource that the live stream lacks. The returned function gives {report}, {failure}, or {} while it waits.
-// It fetches again whenever `round` is a different object, and drops the result when `query` is false.
+// It fetches again whenever `round` is a different value, and drops the result when `query` is false.
 export function onDemand(resource) {
   let current = {};
   async function renew(question, query, round) {

@@ -8,12 +8,13 @@ import {clock, printable} from './words.js';
 const KEPT_MAX = 1000;
 const ROWS_MAX = 6;
 
-const happened = ({member, type, detail}) =>
-  `${member ? `${member} ` : ''}${type.replaceAll('-', ' ')}${detail ? `: ${detail}` : ''}`;
+const repeats = times => times > 1 ? ` (${times} times)` : '';
+
+const happened = ({member, type, detail, times}) =>
+  `${member ? `${member} ` : ''}${type.replaceAll('-', ' ')}${detail ? `: ${detail}` : ''}` + repeats(times);
 
 const done = ({what, who, from, node, result, times}) =>
-  `${what}${who === '-' ? '' : ` by ${who}`} from ${from}${node ? ` via ${node}` : ''}: ${result}`
-  + (times > 1 ? ` (${times} times)` : '');
+  `${what}${who === '-' ? '' : ` by ${who}`} from ${from}${node ? ` via ${node}` : ''}: ${result}` + repeats(times);
 
 // Merges events and operator actions into one list of {at, text}, newest first.
 export function withEvents(known, {events, changes}) {

@@ -1,14 +1,17 @@
-// Looks up a key and shows its value.
+// Looks up a key, and shows its value or why it has none.
 
 import {onDemand, request} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
 import {nameTag} from './members.js';
+import {reasonWords} from './misses.js';
 import {button, note, problem} from './parts.js';
 import {may, state, update} from './state.js';
-import {bytes, clock, duration, escaped, listed, printable, whole} from './words.js';
+import {ago, bytes, clock, duration, escaped, listed, printable, whole} from './words.js';
 
-const TYPING_MILLISECONDS = 300;
+export const TYPING_MILLISECONDS = 300;
 const VALUE_BYTES_MAX = 2048;
+// An explanation may name many flushes.
+const EXPLANATION_LENGTH_MAX = 4000;
 
 const inspect = onDemand('key');
 // {key, tenant}, and `value` once the user has requested it.
@@ -37,12 +40,24 @@ function valueView({data, size, readAt, failure}) {
     note(listed(`read at ${clock(readAt)}`, size > VALUE_BYTES_MAX && `truncated, ${bytes(size)} total`)));
 }
 
-function reportView({key, slice, holder, owners}) {
-  const {value} = wanted, hasValue = owners.some(({item}) => item && !item.deleted);
+const reasonView = ({reason, removedUnixMilliseconds: at, explanation = '', otherTenants}) =>
+  html('p.reason', {'data-id': 'reason'},
+    html('strong', reasonWords(reason)), at && ` at ${clock(at)}, ${ago(at, state.overview.unixMilliseconds)}`, '. ',
+    printable(explanation, EXPLANATION_LENGTH_MAX),
+    otherTenants?.length && ` Other tenants have a key of this name: ${printable(otherTenants.join(', '))}.`);
+
+// Why a key has no item, its slice, and what each of its nodes has.
+export const placeView = report => [
+  report.reason && reasonView(report),
+  html('p', html('code', printable(report.key, 80)), html('span.soft', ` is in slice ${whole(report.slice)}`),
+    !report.holder && html('span.bad', ', which has no primary')),
+  html('ul', report.owners.map(owner => ownerLine(owner, report.holder))),
+];
+
+function reportView(report) {
+  const {value} = wanted, hasValue = report.owners.some(({item}) => item && !item.deleted);
   return [
-    html('p', html('code', printable(key, 80)), html('span.soft', ` is in slice ${whole(slice)}`),
-      !holder && html('span.bad', ', which has no primary')),
-    html('ul', owners.map(owner => ownerLine(owner, holder))),
+    placeView(report),
     may('admin') && (hasValue || value) && button('value', value ? 'Hide value' : 'Show value'),
     value && valueView(value),
   ];

@@ -14,6 +14,8 @@ const GAIN_MIN = 1.1;
 const WIDTH = 340, TOP = 26, BOTTOM = 106, RANGE_MIN = 0.05;
 
 const latest = onDemand('memory');
+// The report is refreshed with each traffic report, which needs the same permission.
+export const memoryReport = () => latest(state.traffic && {}, state.traffic);
 
 function groups(title, rows, total) {
   const columns = [
@@ -89,9 +91,8 @@ const prediction = report => !report.curve.length ? note('Warming up: too few re
     report.warmingUp && ' Warming up: the real differences may be larger.'),
 ];
 
-// The report is refreshed with each traffic report, which needs the same permission.
 export function showMemory() {
-  const {report, failure} = latest(state.traffic && {}, state.traffic);
+  const {report, failure} = memoryReport();
   const isLong = report && Math.max((report.splitPrefixes ?? report.prefixes).length, report.tenants.length) > ROWS_MAX;
   byId('memory').hidden = !report && !failure;
   show(byId('memory'),

@@ -1,6 +1,7 @@
 // The script's entry point.
 
 import {showAccess} from './access.js';
+import {showApplications} from './applications.js';
 import {showCacheAside} from './cache-aside.js';
 import {byId} from './dom.js';
 import {showEvents} from './events.js';
@@ -16,7 +17,8 @@ import {showTraffic} from './traffic.js';
 import {showVerdict} from './verdict.js';
 
 const FIGURES = [
-  showRing, showKey, showNodes, showTasks, showEvents, showHistory, showCacheAside, showTraffic, showMemory,
+  showApplications, showRing, showKey, showNodes, showTasks, showEvents, showHistory, showCacheAside, showTraffic,
+  showMemory,
 ];
 
 function showFigures() {

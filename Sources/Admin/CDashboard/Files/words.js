@@ -30,6 +30,8 @@ export const duration = orDash(seconds => {
   return first < 0 ? '0 s' : parts.slice(first, first + 2).filter(Boolean).join(' ');
 });
 
+export const ago = (milliseconds, now) => `${duration((now - milliseconds) / 1000).split(' ', 2).join(' ')} ago`;
+
 const TIME = new Intl.DateTimeFormat('en-GB', {timeStyle: 'medium'});
 const DAY = new Intl.DateTimeFormat('en-GB', {day: 'numeric', month: 'short'});
 
