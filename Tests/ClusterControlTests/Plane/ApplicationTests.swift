@@ -16,7 +16,8 @@ import Testing
 
     @Test func `a node proposes what the log lacks until the log has it, and again after its loss`() {
         let list = ApplicationList([Self.removed])
-        var (tracker, call) = (ApplicationTracker(stored: list), ControlCall(now: .at(1)))
+        var tracker = ApplicationTracker(stored: list)
+        var call = ControlCall(now: .at(1))
         let hasChanged = tracker.follow(logged: ApplicationList(), seed: ApplicationList([Self.shop]), &call)
         #expect(!hasChanged && tracker.list == list)
         #expect([1, 2, 1001].map { tracker.takeProposal(now: .at($0)) } == [list, nil, list])
@@ -30,22 +31,25 @@ import Testing
         let lines = Array(repeating: String(repeating: "x", count: 200), count: ApplicationRecord.Access.linesMax)
         var records = (0..<100).map { ApplicationRecord(takingOver: "a\($0)") }
         for index in records.indices { records[index].set(ApplicationRecord.Access(users: lines), unixMilliseconds: 5) }
-        var (tracker, call) = (ApplicationTracker(stored: ApplicationList(records)), ControlCall(now: .at(1)))
+        var tracker = ApplicationTracker(stored: ApplicationList(records))
+        var call = ControlCall(now: .at(1))
         _ = tracker.follow(logged: ApplicationList(), seed: ApplicationList(), &call)
         let bytes = tracker.takeProposal(now: .at(1))?.encoded.count ?? 0
         #expect((100_000...200_000).contains(bytes))
     }
 
     @Test func `a node confirms a record only when its shell has applied it`() {
-        var (cluster, call) = (ClusterState.sample(), ControlCall(now: .at(1)))
+        var cluster = ClusterState.sample()
+        var call = ControlCall(now: .at(1))
         func isConfirmed() -> Bool {
             cluster.receive(ApplicationList([Self.removed]), wantsConfirmation: true, from: PeerNumber(2), &call.turn)
             _ = cluster.followApplications(&call)
             return !call.turn.sends.isEmpty
         }
-        #expect([isConfirmed(), isConfirmed()] == [false, false])
+        let before = [isConfirmed(), isConfirmed()]
         cluster.applications.noteApplied(number: 1)
-        #expect(isConfirmed())
+        let after = isConfirmed()
+        #expect(before == [false, false] && after)
     }
 
     @Test func `a node with applications accepts no clients before the log has its generation`() {
@@ -97,7 +101,8 @@ import Testing
     }
 
     @Test func `default shares end at a disk tier without a warning`() {
-        var (tracker, call, peers) = (ReservationTracker(), ControlCall(now: .at(1)), PeerTable.sample(members: 2))
+        var (tracker, peers) = (ReservationTracker(), PeerTable.sample(members: 2))
+        var call = ControlCall(now: .at(1))
         let settings = ControlConfiguration().ownSettings(at: .newest)
         func counts() -> [Int] {
             tracker.advance(settings, ApplicationList([Self.shop]), peers, .all, &call)
@@ -105,8 +110,9 @@ import Testing
                 if case .command(.reservations(let map)) = $0 { map.reservations.list.count } else { -1 }
             }
         }
-        #expect([counts(), counts()] == [[2], []])
+        let before = [counts(), counts()]
         peers.note(diskTier: DiskTierReport(sizeBytes: 1 << 30))
-        #expect(counts() == [0])
+        let after = counts()
+        #expect(before == [[2], []] && after == [0])
     }
 }
