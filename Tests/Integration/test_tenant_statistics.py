@@ -88,6 +88,7 @@ class TenantStatisticsTest(Gateways):
         (crashed, _), (restarted, places) = (self.listeners(cluster, name, ["shop"]) for name in ("web1", "web2"))
         shop = self.talk(places["shop"])
         shop.set("cart", "v")
+        soon("both starts", lambda: len(details(cluster, "n1", "gateway-started")) == 2)
         crashed.process.kill()
         soon("the loss", lambda: details(cluster, "n1", "gateway-lost"))
         restarted.run("restart")
