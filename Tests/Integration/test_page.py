@@ -160,8 +160,8 @@ class PageTest(Visits):
 
     def test_page_shows_an_application_and_explains_its_key(self) -> None:
         self.add_teams()
-        users = ("--users-file", str(self.file))
-        cluster = self.cluster(1, seeds=False, arguments=(*users, "--reserve", "tenant:shop=25%"))
+        token, users = self.token("read"), ("--users-file", str(self.file))
+        cluster = self.cluster(1, arguments=(*users, *self.tokens_file(), "--reserve", "tenant:shop=25%"))
         gateway = self.enterContext(Gateway(cluster, "web1", arguments=users))
         shop, node = self.talk(gateway.client, ("shop", PASSWORD)), cluster.node("n1")
         self.assertEqual((shop.set("cart:7", "v"), shop.ask("flush_all")), ("STORED", "OK"))
@@ -174,6 +174,9 @@ class PageTest(Visits):
         page.shows("#application-hosts", "web1")
         page.shows("#application-hosts", "127.0.0.1")
         page.shows("#application-events", "flush_all of shop from web1")
+        page.shows("#applications", "Sign in to see prefixes")
+        self.assertEqual(page.count("#application-prefixes, #application-key"), 0)
+        page.sign_in(token)
         page.shows("#application-prefixes", "user")
         self.assertNotIn("post", page.text("#application-prefixes"))
         page.shows("#applications .chart .whole")
