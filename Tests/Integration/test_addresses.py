@@ -59,14 +59,6 @@ class AddressChangeTest(NetworkTest):
         self.join_late(f"route replace default via 10.78.0.99 dev {proxy.OUT}")
 
     @support.long
-    def test_a_node_that_has_joined_by_its_default_route_moves_to_the_late_network(self) -> None:
-        cluster, address = self.start_late(f"route replace default dev {proxy.OUT}")
-        cluster.wait_settled()
-        self.ip(cluster, "n2", f"addr add {address}")
-        wait("n2 moves", lambda: members(cluster, "n1")["n2"] == cluster.node("n2").cluster_address)
-        cluster.wait_settled()
-
-    @support.long
     def test_a_node_does_not_join_as_loopback_when_all_networks_are_late(self) -> None:
         self.join_late()
 

@@ -10,8 +10,8 @@ import Startup
 /// Restarts a node whose advertised address has become wrong: its network or the name service was late, or the host has
 /// got another address.
 ///
-/// A member keeps its address for as long as the host has it, because a route may fail for a moment. It leaves only the
-/// default route for a later, direct one. It moves by a hot restart, which keeps its items.
+/// A member keeps its address for as long as the host has it, because a route may change for a moment. It moves by a hot
+/// restart, which keeps its items.
 package struct AddressWatch: Sendable {
     private static let interval = Duration.milliseconds(500)
     /// A member moves when so many checks in a row have found the same other address.
@@ -39,7 +39,7 @@ package struct AddressWatch: Sendable {
         while (try? await Task.sleep(for: Self.interval)) != nil {
             let earlier = found.take()
             let members = await node.otherAddresses()
-            guard isInDoubt(own, isJoined: members != nil) else { continue }
+            if members != nil || !own.isRouted, !own.address.isLoopback, Self.hostHas(own.address) { continue }
             guard let choice = await choose(members: members) else { continue }
             let needsPeer = own.isRouted && !settings.seeds.isEmpty && members?.isEmpty != true
             guard choice.replaces(own.address, needsPeer: needsPeer) else {
@@ -60,12 +60,6 @@ package struct AddressWatch: Sendable {
             guard members.isEmpty else { return node.startAgain(because: reason) }
             try? await Task.sleep(for: Self.retryInterval)
         }
-    }
-
-    private func isInDoubt(_ own: AddressGuard, isJoined: Bool) -> Bool {
-        if own.address.isLoopback || !Self.hostHas(own.address) { return true }
-        guard own.isRouted else { return false }
-        return !isJoined || (!settings.seeds.isEmpty && !own.isConfirmed() && AddressChoice.isDefault(own.address))
     }
 
     /// Returns only if the restart has failed, or the watch is cancelled.

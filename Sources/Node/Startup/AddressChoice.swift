@@ -88,11 +88,6 @@ package struct AddressChoice: Equatable, Sendable {
         return lead == 0 ? nil : lead > 0
     }
 
-    /// Whether a default route gives that address.
-    package static func isDefault(_ address: IPAddress) -> Bool {
-        outside.contains { Network().source(Endpoint($0, port: 1)) == address }
-    }
-
     /// Whether a node that advertises another address should change to this one.
     ///
     /// - Parameter needsPeer: a default route proves nothing, because the seeds may be on another network.

@@ -18,11 +18,6 @@ package final class AddressGuard: Sendable {
         self.peer = Mutex(peer)
     }
 
-    /// Whether the route that has decided still gives the address.
-    package func isConfirmed(source: (Endpoint) -> IPAddress? = { try? Socket.localAddress(toward: $0) }) -> Bool {
-        peer.withLock { $0 }.flatMap(source) == address
-    }
-
     /// A later choice has led to the same address.
     package func confirm(by peer: Endpoint) { self.peer.withLock { $0 = peer } }
 
@@ -35,6 +30,7 @@ package final class AddressGuard: Sendable {
         if destination.address.isLoopback { return true }
         // Only another node of this host can reach a loopback address.
         if address.isLoopback { return source(destination) == destination.address }
-        return isJoined || !isRouted || source(destination) == address || isConfirmed(source: source)
+        return isJoined || !isRouted || source(destination) == address
+            || peer.withLock { $0 }.flatMap(source) == address
     }
 }
