@@ -8,10 +8,9 @@ package import SliceTable
 extension ClusterLog {
     // MARK: The table
 
-    package var table: SliceTable {
-        // Callers read it in loops over all slices, and a getter would copy it each time.
-        _read { yield applied.table }
-    }
+    /// Each call copies the table's fields, so keep the result for a loop over the slices. It cannot be a `_read` accessor:
+    /// in other modules, Swift 6.3 then reads the yielded value after its memory has been freed.
+    package var table: SliceTable { applied.table }
 
     /// The index of the last entry that was applied; 0 if this node has no log yet.
     package var appliedIndex: UInt64 { applied.index }

@@ -68,8 +68,9 @@ extension StatusView {
         var known: Set<SlotSet> = []
         // A small cluster has only a few placements, and comparing with those is much faster than hashing.
         var first: [SlotSet] = []
+        let table = cluster.log.table
         for slice in 0..<Slice.count {
-            let inSync = cluster.log.table[slice].inSync
+            let inSync = table[slice].inSync
             guard !first.contains(inSync), known.insert(inSync).inserted else { continue }
             if first.count < 6 { first.append(inSync) }
             condition.placements.append(Set(inSync.compactMap { places[$0] }))
@@ -177,8 +178,9 @@ extension StatusView {
                 seconds = Int(reported.savedSliceWaitSeconds)
             }
             guard seconds > 0 else { return nil }
-            for slice in 0..<Slice.count where cluster.log.table[slice].inSync.isEmpty {
-                if let slot = cluster.log.table[slice].primary {
+            let table = cluster.log.table
+            for slice in 0..<Slice.count where table[slice].inSync.isEmpty {
+                if let slot = table[slice].primary {
                     nodes.insert(cluster.log.table.nodeGeneration(in: slot).node)
                 }
             }
