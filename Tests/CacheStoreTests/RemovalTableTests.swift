@@ -55,6 +55,18 @@ extension Bench {
         #expect(present == nil && dropped == nil)
     }
 
+    @Test func `an item that was dead at a resync by inventory gives no reason, also after the sweep`() {
+        var bench = Bench()
+        _ = bench.answer(Request(.set, "dead", "v", expiry: 1005))
+        _ = bench.answer(Request(.set, "live", "v", expiry: 1015))
+        let resyncedAt = at(1_010_000)
+        bench.shard.removals.forget(slice: 5, resyncedAt: resyncedAt)
+        let before = ["dead", "live"].map { bench.removal($0, at: 1_020_000) }
+        bench.sweep(at: 1_100_000)
+        let after = ["dead", "live"].map { bench.removal($0, at: 1_200_000) }
+        #expect(before == [nil, Removal(.expired, at: 1015)] && after == before)
+    }
+
     @Test func `an empty start stands for all keys of its slice, but for later removals`() {
         var bench = Bench()
         let hashes = ["before", "after"].map { bench.hasher(Array($0.utf8)) }

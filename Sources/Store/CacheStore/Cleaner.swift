@@ -72,6 +72,7 @@ struct Cleaner: ~Copyable {
     private(set) var visitedRecords: UInt64 = 0
     /// Evictions that have not been reported to the other nodes of their slices.
     var evictionLog = EvictionLog()
+    var tenantEvictions = TenantEvictions()
     /// While true, even small gaps are reclaimed before anything is evicted.
     var prefersCompaction = false
     /// The hash of an item that is moved rather than displaced, because a change of it is under way.
@@ -596,7 +597,7 @@ struct Cleaner: ~Copyable {
         if !items.ledger.map.isEmpty { items.ledger.countEviction(of: record, in: number, now: now) }
         items.counters.countEviction(of: record, now: now)
         items.noteRemoval(of: record, hash, Removal(.evicted, at: now.unixSeconds), now)
-        items.tenantEvictions.count(record)
+        tenantEvictions.count(record)
         if !followsPeer {
             evictionLog.notifyObserver(
                 of: hash,

@@ -30,7 +30,6 @@ struct ItemTable: ~Copyable {
     private let source = UnsafeMutablePointer<ValueSource>.allocate(capacity: 1)
     /// Only the event counters of this value are maintained.
     var counters = StoreStatistics()
-    var tenantEvictions = TenantEvictions()
     /// The count includes the items on disk, and the bytes do not.
     private(set) var itemCount = 0
     private(set) var itemBytes = 0

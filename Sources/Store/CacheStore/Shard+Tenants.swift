@@ -16,7 +16,7 @@ extension Shard {
     public var tenantShares: [UInt32: TenantShare] { items.shares }
 
     /// The evictions of each tenant since the last call.
-    package mutating func takeTenantEvictions() -> [UInt32: UInt64] { items.tenantEvictions.take() }
+    package mutating func takeTenantEvictions() -> [UInt32: UInt64] { cleaner.tenantEvictions.take() }
 
     /// Removes a tenant's items from a slice without tombstones. Tenant 0 stands for items without a tenant. `version`
     /// counts as a write's, so later writes get higher ones.

@@ -218,4 +218,20 @@ public struct Shard: ~Copyable {
             bytes.deallocate()
         }
     }
+
+    /// The store records what it removes by itself. Its caller records why a write has left a tombstone.
+    package var removals: RemovalTable {
+        _read { yield items.removals }
+        _modify { yield &items.removals }
+    }
+
+    /// Why a key has no item; nil if it has one, or if the reason is unknown.
+    package mutating func lastRemoval(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Removal? {
+        items.lastRemoval(hash, key, now)
+    }
+
+    /// Counts reads that have not found a key.
+    package mutating func countMisses(_ count: Int, hash: UInt64, key: UnsafeRawBufferPointer, now: Now) {
+        items.countMisses(count, hash, key, now)
+    }
 }

@@ -1,22 +1,4 @@
-package import ClusterCore
-
-extension Shard {
-    /// The store records what it removes by itself. Its caller records why a write has left a tombstone.
-    package var removals: RemovalTable {
-        _read { yield items.removals }
-        _modify { yield &items.removals }
-    }
-
-    /// Why a key has no item; nil if it has one, or if the reason is unknown.
-    package mutating func lastRemoval(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> Removal? {
-        items.lastRemoval(hash, key, now)
-    }
-
-    /// Counts reads that have not found a key.
-    package mutating func countMisses(_ count: Int, hash: UInt64, key: UnsafeRawBufferPointer, now: Now) {
-        items.countMisses(count, hash, key, now)
-    }
-}
+import ClusterCore
 
 extension ItemTable {
     /// Records an item that is about to be removed. If it is expired or flushed, that is the reason instead of `removal`.
@@ -33,7 +15,7 @@ extension ItemTable {
         noteRemoval(of: record, hash, Removal(.flushed, version: version), then)
     }
 
-    /// The earlier of a dead item's expiry and the flush that has killed it.
+    /// The earlier of a dead item's expiry and the flush that has killed it; `unknown` if it may not be the key's last item.
     @inline(never)
     private func death(of record: Record, _ hash: UInt64, _ now: Now) -> Removal {
         var version = rows[hash: hash].pointee.flushVersion(now: now)
@@ -44,15 +26,19 @@ extension ItemTable {
         var flush = Removal(.flushed, version: version)
         // A slice's versions may be ahead of the clock.
         flush.unixSeconds = min(flush.unixSeconds, now.unixSeconds)
-        return record.expiry != 0 && record.expiry <= flush.unixSeconds ? Removal(.expired, at: record.expiry) : flush
+        let death =
+            record.expiry != 0 && record.expiry <= flush.unixSeconds ? Removal(.expired, at: record.expiry) : flush
+        return removals.wasSkippedByResync(death, version: record.version, hash: hash)
+            ? Removal(.unknown, at: 0) : death
     }
 
-    fileprivate mutating func lastRemoval(_ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) -> Removal? {
+    mutating func lastRemoval(_ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) -> Removal? {
         guard let record = item(hash, key) else { return removals.find(hash, now: now) }
-        return isDead(record, hash, now) ? death(of: record, hash, now) : nil
+        guard isDead(record, hash, now), case let death = death(of: record, hash, now) else { return nil }
+        return death.reason == .unknown ? nil : death
     }
 
-    fileprivate mutating func countMisses(_ count: Int, _ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) {
+    mutating func countMisses(_ count: Int, _ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) {
         let reason = item(hash, key).map { isDead($0, hash, now) ? death(of: $0, hash, now).reason : .unknown }
         removals.countMisses(count, hash: hash, tenant: StoredKey.tenant(of: key), reason: reason, now: now)
     }

@@ -31,6 +31,8 @@ package struct RemovalTable: ~Copyable {
         var salt: UInt32 = 0
         /// In Unix seconds; 0 if this node has not seen the slice restart empty.
         var emptiedAt: UInt32 = 0
+        /// The end of the last resync by inventory, in Unix milliseconds.
+        var resyncedAt: UInt64 = 0
     }
 
     /// A queued use of a set. With `missCount` 0 it stores `entry`, or erases it if that has no reason. Otherwise it
@@ -89,6 +91,12 @@ package struct RemovalTable: ~Copyable {
     /// Forgets the removals of a slice, of whose writes this node may have missed some.
     package mutating func forget(slice: Int) { notes[slice - slices.lowerBound].salt &+= 1 }
 
+    /// The same after a resync by inventory. That leaves the items which were dead already, although they may be outdated.
+    package mutating func forget(slice: Int, resyncedAt now: Now) {
+        forget(slice: slice)
+        notes[slice - slices.lowerBound].resyncedAt = now.unixMilliseconds
+    }
+
     package mutating func noteEmptyStart(of slice: Int, now: Now) {
         notes[slice - slices.lowerBound].emptiedAt = now.unixSeconds
     }
@@ -115,6 +123,11 @@ package struct RemovalTable: ~Copyable {
         }
         let age = Self.seconds(from: step.set[way], to: UInt64(now.unixSeconds))
         return Removal(Self.reason(of: step.set[way]), at: UInt32(clamping: Int64(now.unixSeconds) - age))
+    }
+
+    /// Whether an item of that version may have been dead at its slice's last resync by inventory.
+    func wasSkippedByResync(_ death: Removal, version: UInt64, hash: UInt64) -> Bool {
+        max(UInt64(death.unixSeconds) * 1000, version >> 16) < note(hash).resyncedAt
     }
 
     /// The misses since the process started.
@@ -194,14 +207,14 @@ package struct RemovalTable: ~Copyable {
 
     // MARK: Hot restarts
 
-    /// Encodes the table for the next process: the number of sets `u64`, a block with the salt and the empty start of each
+    /// Encodes the table for the next process: the number of sets `u64`, a block with the `SliceNote` of each
     /// slice, and the first ways of each set.
     ///
     /// - Parameter bytesMax: a larger table leaves out the older ways of each set, but keeps at least one.
     package mutating func image(bytesMax: Int) -> [UInt8] {
         drain()
         let ways = isUsed ? min(max(1, bytesMax / (8 * setCount)), Self.ways) : 0
-        var buffer = ByteBuffer(capacity: 16 + 8 * (slices.count + setCount * ways))
+        var buffer = ByteBuffer(capacity: 16 + 8 * (2 * slices.count + setCount * ways))
         buffer.appendInteger(setCount)
         buffer.appendBlock { $0.append(UnsafeRawBufferPointer(UnsafeBufferPointer(start: notes, count: slices.count))) }
         for set in 0..<setCount where ways > 0 {
@@ -213,9 +226,13 @@ package struct RemovalTable: ~Copyable {
     /// Fills a blank table from the `image` of the same slices. The entries are left out if the table has another size.
     package mutating func restore(_ reader: inout ByteReader) throws(MalformedBytes) {
         let (count, kept) = (try reader.integer(Int.self), try [UInt32](bytes: reader.block()))
-        guard kept.count == 2 * slices.count else { throw MalformedBytes() }
+        guard kept.count == 4 * slices.count else { throw MalformedBytes() }
         for slice in 0..<slices.count {
-            notes[slice] = SliceNote(salt: kept[2 * slice], emptiedAt: kept[2 * slice + 1])
+            notes[slice] = SliceNote(
+                salt: kept[4 * slice],
+                emptiedAt: kept[4 * slice + 1],
+                resyncedAt: UInt64(kept[4 * slice + 2]) | UInt64(kept[4 * slice + 3]) << 32
+            )
         }
         let ways = count == setCount ? min(reader.remaining / (8 * setCount), Self.ways) : 0
         isUsed = ways > 0

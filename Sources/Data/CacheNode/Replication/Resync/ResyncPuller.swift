@@ -177,7 +177,7 @@ struct ResyncPuller {
         guard let progress = slice.state.source?.resync else { throw MalformedBytes() }
         // An inventory does not show the keys that were written and removed again in this node's absence.
         if !progress.usesChangedKeys, core.configuration.rules.resyncsForgetRemovals {
-            core.store.removals.forget(slice: slice.number)
+            core.store.removals.forget(slice: slice.number, resyncedAt: now)
         }
         core.store.adopt(versions, of: slice.number)
         let change = slice.beginChange()
