@@ -1,6 +1,7 @@
 import CacheNode
 import ClusterCore
 import ClusterLog
+import Membership
 import PeerProtocol
 import Raft
 import SliceTable
@@ -19,6 +20,7 @@ extension OutageReview.View {
         var settings = cluster.profiles.settings
         settings.sessions = cluster.sessions
         self.init(cluster.log, settings, now: cluster.clock.now)
+        if case .seeking(let seeking) = cluster.membership.phase, case .idInUse = seeking.delay { isIDInUse = true }
     }
 
     private init(_ log: borrowing ClusterLog, _ settings: ClusterSettings, now: Now) {

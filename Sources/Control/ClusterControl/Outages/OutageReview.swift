@@ -31,6 +31,8 @@ struct OutageReview: Sendable {
         var isLarge: Bool
         var settings: ClusterSettings
         var now: Now
+        /// The members take this node to be running at another address, so it cannot ask them yet.
+        var isIDInUse = false
     }
 
     enum Action: Equatable {
@@ -170,7 +172,7 @@ struct OutageReview: Sendable {
     ) -> Action? {
         let now = view.now.instant
         let isWaiting = isWaiting(now)
-        if isWaiting, quorumUntil <= now { return enter(.idle) }
+        if isWaiting, quorumUntil <= now || view.isIDInUse { return enter(.idle) }
         switch phase {
         case .idle where !isWaiting: return nil
         case .counting(let outage, let since) where !isWaiting: return count(outage, since: since, view)
