@@ -31,7 +31,8 @@ struct DeleteBatch {
         let open = (world.members + world.gatewayMachines).compactMap(\.process).filter(\.isOpen)
         guard let process = open.filter({ !$0.drainFinished }).randomElement(using: &world.random) else { return }
         world.log("a client sends \(world.batch.numbers.count) deletes to \(process.node.name)")
-        world.batch.receiver = (process, world.time)
+        // A client that closes no longer retransmits once a reply has reset its connection, so the node may not get them all.
+        if world.network.clientLossThousandths == 0 { world.batch.receiver = (process, world.time) }
         let connection = ApplicationConnection(
             world,
             to: process.node,
