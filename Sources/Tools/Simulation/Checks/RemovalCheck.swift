@@ -37,12 +37,13 @@ final class RemovalCheck {
 
     /// Call it after each event of a node's shards.
     func run(after process: Process, in world: World) {
+        guard process.hasClusterTime else { return }
         for now in [world.now(process), process.node.now(at: world.time)] {
             let lead = Int64(now.unixMilliseconds) - Int64(world.time / 1_000_000)
             leads = (min(leads.least, lead), max(leads.most, lead))
         }
         guard world.time >= lookedAt + Self.intervalNanoseconds, isOn else { return }
-        let members = world.runningMembers
+        let members = world.runningMembers.filter(\.hasClusterTime)
         for member in members { noteEmptyStarts(at: member, world.time) }
         lookedAt = world.time
         for _ in 0..<min(Self.keysPerLook, world.options.load.registerKeys) {
@@ -74,11 +75,11 @@ final class RemovalCheck {
             var objection = hasHappened(removal, to: key, hash, in: span, world) ? nil : "that has not happened"
             if objection == nil, removal.reason != .lost, hasOneHistory(world), world.isCalm(since: world.time),
                 process.control.cluster.isInSync(process.control.topology.ownNodeGeneration, in: slice),
-                world.history.writes(of: key).contains(where: {
+                let later = world.history.writes(of: key).last(where: {
                     !$0.isDelete && $0.acknowledged != .max && $0.invoked > span.upperBound
                 })
             {
-                objection = "the key was stored later"
+                objection = "the key was stored later, in \(History.span(later.invoked, later.acknowledged))"
             }
             guard let objection else { continue }
             isOn = false
@@ -149,4 +150,9 @@ final class RemovalCheck {
                 }
         }
     }
+}
+
+extension Process {
+    /// A simulated process gets its first time from its control plane.
+    fileprivate var hasClusterTime: Bool { clockSetting.origin != 0 }
 }
