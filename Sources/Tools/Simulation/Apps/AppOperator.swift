@@ -45,7 +45,7 @@ final class AppOperator {
         case .add(let name, let index): begin(ApplicationChange(.add(Self.access(name), port: 1), name), at: index)
         case .remove(let name, let index): begin(ApplicationChange(.remove, name), at: index)
         case .use(let name, let index): use(name, at: index)
-        case .await(let limit): awaitRest(within: limit)
+        case .finish(let limit): awaitRest(within: limit)
         }
     }
 

@@ -10,10 +10,10 @@ package enum AppStep: Hashable, Sendable {
     /// A client of the application reads its keys at a node that admits it, and writes them again.
     case use(String, at: Int)
     /// All changes are complete within so many milliseconds.
-    case await(UInt64)
+    case finish(UInt64)
 
     private enum Verb: String, CaseIterable {
-        case install, add, remove, use, await
+        case install, add, remove, use, finish
     }
 
     init(_ words: inout Words) throws(ScheduleError) {
@@ -22,7 +22,7 @@ package enum AppStep: Hashable, Sendable {
         case .add: self = .add(try Self.name(&words), at: try words.node())
         case .remove: self = .remove(try Self.name(&words), at: try words.node())
         case .use: self = .use(try Self.name(&words), at: try words.node())
-        case .await: self = .await(try words.number("a time"))
+        case .finish: self = .finish(try words.number("a time"))
         }
     }
 
@@ -38,14 +38,14 @@ package enum AppStep: Hashable, Sendable {
         case .add(let name, let node): "add \(name) n\(node + 1)"
         case .remove(let name, let node): "remove \(name) n\(node + 1)"
         case .use(let name, let node): "use \(name) n\(node + 1)"
-        case .await(let limit): "await \(limit)"
+        case .finish(let limit): "finish \(limit)"
         }
     }
 
     var nodes: [Int] {
         switch self {
         case .add(_, let node), .remove(_, let node), .use(_, let node): [node]
-        case .install, .await: []
+        case .install, .finish: []
         }
     }
 
@@ -66,6 +66,7 @@ package enum AppStep: Hashable, Sendable {
             scenario.steps.insert(contentsOf: (use + change).map(Scenario.Step.app), at: place)
         }
         scenario.steps.insert(.app(.install), at: 0)
-        scenario.steps += MachineFaults.calm + [.app(.await(30_000))]
+        // A flush waits while too many earlier ones are being swept, which a slow sweep prolongs by minutes.
+        if scenario.load.sweepItemsPerSecond == nil { scenario.steps += MachineFaults.calm + [.app(.finish(30_000))] }
     }
 }

@@ -9,7 +9,7 @@ extension Scenario {
             "the applications outlast \(name)",
             """
             nodes=3 clients=2 \(options); app install; run 300; app use blog n1; \(before); app remove blog n1; app add news n1; \
-            run 3000; \(after); settle 60000; app await 5000; app add blog n2; app await 5000; app use blog n3
+            run 3000; \(after); settle 60000; app finish 5000; app add blog n2; app finish 5000; app use blog n3
             """
         )
     }
@@ -43,8 +43,8 @@ extension ReplicationControl {
             NodeRules(cluster: .without(\.flushesApplications)),
             breaks: .noInheritedItems,
             in: """
-                nodes=3 clients=0; app install; run 300; app use blog n1; app remove blog n1; app await 5000; app add blog n1; \
-                app await 5000; app use blog n2
+                nodes=3 clients=0; app install; run 300; app use blog n1; app remove blog n1; app finish 5000; app add blog n1; \
+                app finish 5000; app use blog n2
                 """
         ),
     ]
