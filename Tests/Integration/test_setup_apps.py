@@ -87,6 +87,7 @@ class AppTest(Running):
         busy.join(30)
         self.assertFalse(busy.is_alive())
         self.at(HOSTS[0], "get", "post", "--tenant", "blog", code=1)
+        self.assertRegex(self.at(HOSTS[0], "events"), r"flush of blog from \S+ by henge app")
 
         self.reinstall(HOSTS[2], bundle="first")
         self.assertIsNone(self.login(HOSTS[2], "blog", old))

@@ -234,7 +234,7 @@ import Testing
             setHealth(7, of: process, in: world)
             world.run(milliseconds: 50)
         }
-        #expect(process.control.rebalancePause.engagement?.lost == [])
+        #expect(process.control.cluster.rebalancePause.engagement?.lost == [])
         #expect(try ringSize(world, 0) == 4)
         #expect(try ringSize(world, 1) == 3)
         setHealth(0, of: process, in: world)

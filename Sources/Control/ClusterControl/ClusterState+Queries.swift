@@ -3,7 +3,7 @@ import CacheStore
 package import ClusterCore
 import ClusterLog
 import HashRing
-import Membership
+package import Membership
 import PeerProtocol
 import Raft
 import SliceTable
@@ -136,4 +136,19 @@ extension ClusterState {
     func areAgreed(_ settings: ClusterSettings) -> Bool {
         presentMembers.allSatisfy { $0.record.isLiving && reportedSettings($0.index) == settings }
     }
+}
+
+// MARK: - What shells read
+
+extension ClusterState {
+    /// The pause of removals from the ring.
+    package var rebalancePause: RebalancePause { ring.rebalancePause }
+    /// Whether some member is reached by TCP only.
+    package var isUDPBlocked: Bool { membership.streamedCount > 0 }
+
+    /// The voters; none unless this node is in contact with a quorum.
+    package func reachedVoters(now: Instant) -> [NodeID] { hasQuorum(now: now) ? log.appliedVoters.current : [] }
+
+    /// What `ControlPlane.form` would answer.
+    package func outcomeOfForming(now: Now) -> OrderOutcome { AdminChecks.outcomeOfForming(self, now: now) }
 }

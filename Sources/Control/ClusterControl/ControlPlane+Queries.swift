@@ -1,7 +1,7 @@
 package import CacheNode
 package import ClusterCore
 import ClusterLog
-package import Membership
+import Membership
 import PeerProtocol
 import Raft
 import SliceTable
@@ -19,10 +19,6 @@ extension ControlPlane {
     package var replicas: Int { cluster.replicas }
     package var partition: PartitionPolicy { cluster.partition }
     package var quarantinedNodes: [NodeID] { cluster.quarantinedNodes }
-    /// The pause of removals from the ring.
-    package var rebalancePause: RebalancePause { cluster.ring.rebalancePause }
-    /// Whether some member is reached by TCP only.
-    package var isUDPBlocked: Bool { cluster.membership.streamedCount > 0 }
 
     /// Where a key is stored, as far as this node knows. `key` has its stored form (`StoredKey`).
     package func placement(of key: [UInt8]) -> KeyPlacement {
@@ -30,11 +26,6 @@ extension ControlPlane {
     }
 
     package func upgradeView(now: Instant) -> UpgradeView { proposer.view(cluster, recovery.memory, now: now) }
-
-    /// The voters; none unless this node is in contact with a quorum.
-    package func reachedVoters(now: Instant) -> [NodeID] {
-        cluster.hasQuorum(now: now) ? log.appliedVoters.current : []
-    }
 
     /// The members, sorted by name.
     package mutating func memberViews(_ now: Now) -> [MemberView] {

@@ -167,7 +167,7 @@ package struct ControlPlane: ~Copyable {
         advanceRecovery(&call)
         advanceProfile(&call)
         events.noteSeeking(cluster, &call)
-        forgetAbsentMember(&call)
+        if let id = absent.review(cluster, &call) { withMembership(&call) { $0.forget(id, now: $1, effects: &$2) } }
         // The end of a rebalance is reported at once, because restarts and `status --wait` wait for it.
         let census = replication.summary.census
         if peers.hasReportedUnsettled, census.settled == census.primaries { reportIfDue(&call.turn) }
@@ -176,12 +176,6 @@ package struct ControlPlane: ~Copyable {
         }
         advanceLifecycle(&call)
         requests.expire(now: call.now.instant, peers: peers)
-    }
-
-    private mutating func forgetAbsentMember(_ call: inout ControlCall) {
-        guard let record = absent.review(cluster, now: call.now.instant) else { return }
-        call.effects.append(.log(.forgetsAbsent(name: record.name)))
-        withMembership(&call) { $0.forget(record.id, now: $1, effects: &$2) }
     }
 
     mutating func refreshLease(_ call: inout ControlCall) {

@@ -342,9 +342,9 @@ package final class Node: Restartable {
         await look { plane, _ in plane.journal } ?? outcome.state.withLock { $0.last?.journal }
     }
 
-    /// The members, and `ControlPlane.reachedVoters`; nil if the node has ended.
+    /// The members, and `ClusterState.reachedVoters`; nil if the node has ended.
     package func membersAndVoters() async -> ([MemberView], [NodeID])? {
-        await look { ($0.memberViews($1), $0.reachedVoters(now: $1.instant)) }
+        await look { ($0.memberViews($1), $0.cluster.reachedVoters(now: $1.instant)) }
     }
 
     /// The placement of a key in its stored form (`StoredKey`); nil if the node has ended.
@@ -359,7 +359,7 @@ package final class Node: Restartable {
 
     /// What `form` would answer.
     package func outcomeOfForming() async -> OrderOutcome {
-        await look { $0.outcomeOfForming(now: $1) } ?? .refused(.nodeStopped)
+        await look { $0.cluster.outcomeOfForming(now: $1) } ?? .refused(.nodeStopped)
     }
 
     /// Serves an in-process client, with all rights to the keys of a tenant, or to those without one. The connection

@@ -89,9 +89,11 @@ package struct RuntimeConfiguration: Sendable {
     package var opensPortFirst: Bool { startsAlone || memory.members != nil }
 
     /// Takes the list in the data directory, which holds from the first client on.
-    package mutating func adopt(stored applications: ApplicationList) {
-        control.storedApplications = applications
-        dataPlane.users = live.users?.following(applications)
+    package func adopting(stored applications: ApplicationList) -> Self {
+        var result = self
+        result.control.storedApplications = applications
+        result.dataPlane.users = live.users?.following(applications)
+        return result
     }
 
     package var store: StoreConfiguration {

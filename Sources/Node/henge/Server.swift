@@ -77,7 +77,7 @@ enum Server {
             clusterName: settings.clusterName,
             logger: logger
         )
-        configuration.adopt(stored: files.loadApplications())
+        configuration = configuration.adopting(stored: files.loadApplications())
         configuration.storedLog = files.storedLog
         for (key, value, origin) in resolved.derived {
             logger.notice(

@@ -97,7 +97,7 @@ extension ControlPlane {
     /// Force bootstrap: forms a cluster with the seeds that answer, if any. This causes a split brain if a cluster is
     /// running that this node cannot reach.
     package mutating func form(_ call: inout ControlCall) -> OrderOutcome {
-        let outcome = outcomeOfForming(now: call.now)
+        let outcome = cluster.outcomeOfForming(now: call.now)
         guard outcome == .accepted else { return outcome }
         if membership.isJoined {
             forceBootstrap(&call)
@@ -107,9 +107,6 @@ extension ControlPlane {
         }
         return .accepted
     }
-
-    /// What `form` would answer.
-    package func outcomeOfForming(now: Now) -> OrderOutcome { AdminChecks.outcomeOfForming(cluster, now: now) }
 
     /// Ends the rebalance pause for an operator. Each node pauses independently, so all are notified.
     package mutating func resumeRebalancing(_ call: inout ControlCall) -> RebalanceResumption {

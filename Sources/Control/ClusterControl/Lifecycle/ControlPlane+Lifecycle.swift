@@ -23,19 +23,14 @@ package enum StopSignalAction: Hashable, Sendable {
 extension ControlPlane {
     /// Makes the node ready if it can serve clients. Returns true once.
     package mutating func becomeReady(now: Now) -> Bool {
-        if configuration.changeable.awaitsAccessFiles { return false }
-        return lifecycle.isStarting && lifecycle.mayOpen(cluster, publisher, now: now.instant)
-            && lifecycle.becomeReady()
+        lifecycle.isStarting && lifecycle.mayOpen(cluster, publisher, now: now.instant) && lifecycle.becomeReady()
     }
 
     /// What to do with the client listeners. Call it after `becomeReady`.
     package mutating func advancePort(now: Now) -> ClientPort.Action? {
         if lifecycle.acceptsClients { return nil }
         let canForward = NodeLifecycle.canForward(cluster, publisher, recovery)
-        return lifecycle.advancePort(
-            to: now.instant,
-            canForward: canForward && !configuration.changeable.awaitsAccessFiles
-        )
+        return lifecycle.advancePort(to: now.instant, canForward: canForward)
     }
 
     /// The shell has opened the client listeners at the start, and accepts nothing yet.

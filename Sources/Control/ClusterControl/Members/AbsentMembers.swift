@@ -1,3 +1,4 @@
+import CacheNode
 import ClusterCore
 import ClusterLog
 import HashRing
@@ -20,7 +21,8 @@ struct AbsentMembers: Sendable {
     private var seenActive: Set<NodeID> = []
 
     /// Every node calls this, so that a new leader does not start over. Returns the member to forget now.
-    mutating func review(_ cluster: borrowing ClusterState, now: Instant) -> MemberRecord? {
+    mutating func review(_ cluster: borrowing ClusterState, _ call: inout ControlCall) -> NodeID? {
+        let now = call.now.instant
         guard nextReview <= now else { return nil }
         nextReview = now.advanced(byMilliseconds: Self.intervalMilliseconds)
         let members = cluster.membership.members
@@ -35,7 +37,9 @@ struct AbsentMembers: Sendable {
         }
         guard let due else { return nil }
         let (table, copies) = (cluster.log.table, cluster.ring.ownerCount)
-        return (0..<Slice.count).allSatisfy { table[$0].inSync.count >= copies } ? due : nil
+        guard (0..<Slice.count).allSatisfy({ table[$0].inSync.count >= copies }) else { return nil }
+        call.effects.append(.log(.forgetsAbsent(name: due.name)))
+        return due.id
     }
 
     private mutating func noteActive(_ members: [MemberRecord], in table: SliceTable) {

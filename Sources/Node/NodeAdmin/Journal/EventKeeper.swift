@@ -150,6 +150,9 @@ actor EventKeeper {
         switch note {
         case .gateway(let gateway):
             return event(of: gateway, gateway.isEnding ? "stopped" : gateway.phase == .started ? "started" : "returned")
+        case .applicationFlush(let name, let during):
+            let report = FlushReport(tenant: name, user: "henge app", byOperator: true, complete: true)
+            return EventReport(report, host: node.shared.configuration.name, during: during)
         case .flush(let flush, let gateway):
             let (address, now) = (IPAddress(flush.address), node.shared.now.unixMilliseconds)
             var report = FlushReport(

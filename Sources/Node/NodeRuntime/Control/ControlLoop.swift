@@ -163,7 +163,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         deliver()
         linkTable.flush()
         gossip.flush()
-        gossip.sweep(isUDPBlocked: plane.isUDPBlocked)
+        gossip.sweep(isUDPBlocked: plane.cluster.isUDPBlocked)
         for refusal in shared.takeUnsaid() {
             observer.log(.refused(refusal.cause.rawValue, from: "\(refusal.address)"))
         }

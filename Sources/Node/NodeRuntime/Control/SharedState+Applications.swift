@@ -27,8 +27,10 @@ extension SharedState {
     }
 
     func flush(_ record: ApplicationRecord) {
-        let finish: @Sendable (PrefixFlushResult) -> Void = { [control] result in
-            let isDone = result == .done
+        let began = now.unixMilliseconds
+        let finish: @Sendable (PrefixFlushResult) -> Void = { [self] result in
+            let (isDone, during) = (result == .done, began...max(began, now.unixMilliseconds))
+            if isDone { tenantRegister.noteFlush(ofApplication: record.name, during: during) }
             control.post(.ask { plane, now in plane.applicationFlushed(record, isDone: isDone, now: now.instant) })
         }
         workers[0].post(.flush(FlushFilter(tenant: StoredKey.number(ofTenant: record.name)), finish: finish))

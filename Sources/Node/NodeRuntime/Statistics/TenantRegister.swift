@@ -11,6 +11,8 @@ package final class TenantRegister: Sendable {
         /// `gateway` is nil for a client of this process.
         case flush(ClientFlush, gateway: String?)
         case gateway(GatewayRoster.Gateway)
+        /// This node has flushed an application that was added or removed, in these milliseconds of cluster time.
+        case applicationFlush(name: String, during: ClosedRange<UInt64>)
     }
 
     package struct State: Sendable {
@@ -58,6 +60,10 @@ package final class TenantRegister: Sendable {
         }
     }
 
+    func noteFlush(ofApplication name: String, during: ClosedRange<UInt64>) {
+        withState { $0.add(.applicationFlush(name: name, during: during)) }
+    }
+
     func noteClose(of link: GatewayLink) { withState { $0.roster.noteClose(of: link.caller) } }
 
     /// Nil before the gateway's first summary.
@@ -69,17 +75,12 @@ extension SharedState {
 
     /// Moves the shards' evictions to the ledger, and returns what each tenant has in the store.
     package func collectTenantShares() -> [UInt32: (items: Int, bytes: Int)] {
-        var shares: [UInt32: TenantShare] = [:]
-        var evicted: [UInt32: TenantCounts] = [:]
-        shards?.withEach { shard in
-            for (tenant, share) in shard.store.tenantShares { shares[tenant, default: .init()].add(share) }
-            for (tenant, count) in shard.store.takeTenantEvictions() {
-                evicted[tenant, default: .init()].evictions += count
-            }
-        }
+        guard let (shares, evictions) = shards?.takeTenantStatistics() else { return [:] }
         let now = SystemClock.monotonic()
-        tenantRegister.withState { [evicted] state in
-            for (tenant, counts) in evicted {
+        tenantRegister.withState { state in
+            for (tenant, count) in evictions {
+                var counts = TenantCounts()
+                counts.evictions = count
                 state.ledger.add(counts, to: .init(tenant: tenant, source: .node), now: now)
             }
         }

@@ -454,7 +454,7 @@ extension World {
     @discardableResult
     package func resumeRebalancing(at asked: Int) -> RebalanceResumption? {
         guard let process = nodes[asked].process, process.isAlive else { return nil }
-        let isOn = process.control.rebalancePause.engagement != nil
+        let isOn = process.control.cluster.rebalancePause.engagement != nil
         let thread = process.threads[0]
         let release = tell(process) { $0.resumeRebalancing(&$1) }
         log("\(nodes[asked].name) is told to release the brake: \(release)")

@@ -24,8 +24,8 @@ extension Scenario {
         ),
         scripted(
             "a forced bootstrap forgets nobody",
-            "nodes=4 \(forgetting); allowSecondCluster; partition n4 | n1 n2 n3; awaitMembers 3 20000; form n4; run 6000; releaseBrake n4; run 8000;"
-                + " heal; settle 60000"
+            "nodes=5 \(forgetting); allowSecondCluster; partition n4 n5 | n1 n2 n3; run 4000; releaseBrake n1;"
+                + " awaitMembers 3 20000; form n4; run 4000; releaseBrake n4; run 6000; heal; settle 60000"
         ),
     ]
 }

@@ -73,7 +73,8 @@ extension Scenario {
             "nodes=\(pick([3, 5])) gateways=\(gateways) \(sickCluster); \(quarantine(node, pick(Sickness.quarantined)))",
             reservedItems(through: pick(reservationChanges).steps),
             "nodes=5 pauses=60 gateways=\(gateways); linkRace \(pick(LinkRace.allCases))",
-            "nodes=4 pauses=60 fillDelay=10000; powerLoss \(node); awaitVoters 3 5000 \(node); keepVoters 1000; awaitRing 4 0",
+            "nodes=4 pauses=60 fillDelay=10000; powerLoss \(node); awaitVoters 3 5000 \(node); keepVoters 1000; awaitRing 4 0;"
+                + " awaitMembers 4 0",
             "nodes=4 \(sickCluster); sicken n4 stutter; awaitQuarantine 10000 n4; drainSick n4 \(node); heal",
         ]
     }

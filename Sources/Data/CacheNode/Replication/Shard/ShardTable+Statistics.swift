@@ -69,6 +69,16 @@ extension ShardTable {
         return count
     }
 
+    /// What each tenant has in the store, and its evictions since the last call.
+    package func takeTenantStatistics() -> (shares: [UInt32: TenantShare], evictions: [UInt32: UInt64]) {
+        var (shares, evictions): ([UInt32: TenantShare], [UInt32: UInt64]) = ([:], [:])
+        withEach { shard in
+            for (tenant, share) in shard.store.tenantShares { shares[tenant, default: .init()].add(share) }
+            evictions.merge(shard.store.takeTenantEvictions(), uniquingKeysWith: +)
+        }
+        return (shares, evictions)
+    }
+
     /// The misses that this node has answered as a primary.
     package func missCounts() -> MissCounts {
         var counts = MissCounts()
