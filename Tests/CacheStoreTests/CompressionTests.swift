@@ -22,7 +22,11 @@ enum Catalogue {
 
 @Suite struct CompressionTests {
     /// 8 MiB beside the removal table.
-    private static let configuration = StoreConfiguration(memoryBytes: (8 << 20) * 100 / 99)
+    private static let configuration = {
+        var configuration = StoreConfiguration(memoryBytes: 8 << 20)
+        configuration.withheldBytes = -configuration.memoryBytes / 100
+        return configuration
+    }()
     private static let hash: @Sendable (UnsafeRawBufferPointer) -> UInt64 = { KeyHash.hash($0) >> 13 }
 
     /// Its keys are in the slices 0 and 1.

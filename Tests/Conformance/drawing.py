@@ -449,7 +449,7 @@ class Drawing:
         if self.chance(self.is_broken * 0.3):
             if self.chance(0.3):
                 return self.source.choice([Packet("sasl-list"), Packet("sasl-auth", b"PLAIN", b"\0user\0secret")])
-            name = self.source.choice(["x1b", "x30", "x60", "xff"])
+            name = self.source.choice(["x1b", "x30", "x70", "xff"])
             return Packet(name, key, self.value()[:100], fields=tuple(fields))
         if self.flushes and choose < 0.05:
             return Packet("flush" + quiet, fields=(*fields, *self.source.choice([(), (("expiry", 0),)])))

@@ -162,9 +162,9 @@ class DataTest(ClusterTest):
             answer = self.raw(node.client, "".join(lines).encode(), b"VERSION 1.6.45\r\n")
             self.assertEqual(answer.decode(), expected + "VERSION 1.6.45\r\n")
 
-    def test_silent_writes_through_one_node_are_seen_after_its_next_answer(self) -> None:
+    def test_silent_writes_through_one_node_are_seen_after_its_answer_to_a_noop(self) -> None:
         lines = b"".join(b"set quiet:%d 0 0 1 noreply\r\nx\r\n" % index for index in range(300))
-        self.raw(self.shared.nodes[0].client, lines + b"version\r\n", b"VERSION 1.6.45\r\n")
+        self.raw(self.shared.nodes[0].client, lines + b"mn\r\n", b"MN\r\n")
         for node in self.connections("pymemcache"):
             self.assertEqual(len(node.get_many([f"quiet:{index}" for index in range(300)])), 300)
 

@@ -58,7 +58,8 @@ class MissReasonsTest(Gateways):
             self.assertEqual(counted, list(REASONS.values()).count(reason), reason)
         shown = json.loads(self.ask(cluster, "app", "show", "shop", "-o", "json"))
         self.assertEqual(set(shown["tenant"]["missReasons"]), set(REASONS.values()))
-        self.assertRegex(self.explanation(cluster, "page:1"), "^A flush .*: flush of shop with prefix 'page:' from ")
+        # The earlier flush_all is named too if it was in the same second.
+        self.assertIn("flush of shop with prefix 'page:' from ", self.explanation(cluster, "page:1"))
         answers = {key: self.why(cluster, key) for key in REASONS}
         self.assertEqual({key: answer[0] for key, answer in answers.items()}, REASONS)
         self.assertAlmostEqual((answers["flushed"][1] or 0) / 1000, began, delta=5)

@@ -100,7 +100,7 @@ import Testing
                 // These end in bytes without a length of their own.
                 case .request, .response, .entry, .orderReply, .pull, .evictions, .log, .question,
                     .answer,
-                    .topology, .lease, .grantRequest, .grant,
+                    .topology, .lease, .grantRequest, .grant, .gatewayNews,
                     // Older nodes omit the last text.
                     .doctorReply:
                     if let copy { #expect(Array(copy[Frame.headerBytes...]) == Array(body[..<count])) }
@@ -120,7 +120,9 @@ import Testing
         for frame in FrameSamples.frames(&random) {
             guard let kind = Frame.Kind(rawValue: frame[4]) else { continue }
             switch kind {
-            case .request, .response, .entry, .orderReply, .log, .question, .answer, .grantRequest, .grant: continue
+            case .request, .response, .entry, .orderReply, .log, .question, .answer, .grantRequest, .grant,
+                .gatewayNews:
+                continue
             default: break
             }
             let body = frame[Frame.headerBytes...] + [0]
