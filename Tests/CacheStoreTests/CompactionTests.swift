@@ -59,7 +59,9 @@ import Testing
         for number in numbers where number % 5 != 0 { remove(number, &bench) }
         let large = String(repeating: "v", count: 500_000)
         // Overwriting the first values frees the segments between those of the read items.
-        for number in Array(0..<45) + Array(0..<150) { _ = bench.run(Request(.set, "large\(number)", large)) }
+        for (step, number) in (Array(0..<45) + Array(0..<150)).enumerated() {
+            _ = bench.run(Request(.set, "large\(number)", large), at: 1_001_000 + 10 * UInt64(step))
+        }
         let lost = read.count { bench.value("k\($0)") == nil }
         #expect(lost == 0)
     }

@@ -91,7 +91,10 @@ enum Catalogue {
         write(12_000..<16_000, to: store)
         #expect(before.evictions > 0 && store.statistics.evictions < before.evictions + 50)
         store.shards[0].compression = .off
-        write(16_000..<30_000, to: store)
+        for number in 16_000..<40_000 {
+            store.time += 1
+            write(number..<(number + 1), to: store)
+        }
         store.tick()
         #expect(store.statistics.compression.items == 0 && store.statistics.compression.dictionaries == 0)
     }
@@ -274,7 +277,10 @@ enum Catalogue {
             // About Zipf 1.0.
             let number = Int(pow(keys, Double.random(in: 0..<1, using: &random)))
             guard read(number, in: store) else {
-                write(number..<(number + 1), to: store) { Catalogue.value($0, bytes: bytes) }
+                var refill = Request(.set, "k\(number)")
+                refill.value = Catalogue.value(number, bytes: bytes)
+                let hash = refill.key.withUnsafeBytes(Self.hash)
+                _ = apply(refill, to: &store.shards[0], hash: hash, version: store.nextVersion(), now: store.now)
                 continue
             }
             hits += 1

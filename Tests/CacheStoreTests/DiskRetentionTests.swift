@@ -30,7 +30,9 @@ import Testing
         let tier = TieredStore(regions: 28)
         tier.fill(0..<600)
         for _ in 0..<3 {
-            for number in onDisk(0..<600, tier) { tier.shard(hash(number)).pointee.noteAccess(hash: hash(number)) }
+            for number in onDisk(0..<600, tier) {
+                tier.shard(hash(number)).pointee.noteAccess(hash: hash(number), now: tier.now)
+            }
         }
         tier.fill(600..<900)
         #expect(tier.diskStatistics.fullRefusals == 0 && tier.intact(800..<900).count == 100)

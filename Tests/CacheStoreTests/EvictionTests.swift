@@ -4,8 +4,8 @@ import Testing
 
 @testable import CacheStore
 
-/// A primary and its replica, which exchange writes, access hints and evictions as nodes do. A miniature cache receives
-/// the same requests.
+/// Two nodes, each the primary of half of the keys, which exchange writes, access hints and evictions. A miniature cache
+/// receives the same requests. Each write takes a millisecond.
 private final class Pair {
     /// About this many items of the usual size fit.
     static let capacity = 6800
@@ -14,8 +14,7 @@ private final class Pair {
     /// Values are a zero and spaces, so that they can be incremented.
     private static let zero = [UInt8(ascii: "0")]
 
-    private var primary = TestStore(Pair.configuration, shards: 1)
-    private var replica = TestStore(Pair.configuration, shards: 1)
+    private var nodes = (0..<2).map { _ in TestStore(Pair.configuration, shards: 1) }
     private var miniature = MiniatureCache(capacityBytes: Pair.capacity * 1036, itemsMax: .max)
     private(set) var miniatureMisses = 0
     private var next = 1_000_000
@@ -23,54 +22,68 @@ private final class Pair {
     init() { failOver() }
 
     func failOver() {
-        swap(&primary, &replica)
-        for store in [primary, replica] {
-            (store.shards[0].recordsAccesses, store.shards[0].recordsEvictions) = (true, true)
-        }
+        nodes.reverse()
+        for node in nodes { (node.shards[0].recordsAccesses, node.shards[0].recordsEvictions) = (true, true) }
     }
 
     func restart() throws {
-        (replica, primary) = (
-            try primary.restarted(Self.configuration, shards: 1), try replica.restarted(Self.configuration, shards: 1)
-        )
+        nodes = try nodes.reversed().map { try $0.restarted(Self.configuration, shards: 1) }
         failOver()
+    }
+
+    private func roles(_ hash: UInt64) -> (primary: TestStore, replica: TestStore) {
+        (nodes[Int(hash >> 7 & 1)], nodes[1 - Int(hash >> 7 & 1)])
     }
 
     func set(_ number: Int, bytes: Int = 1000) {
         let (hash, value) = (TestStore.hash(number, in: [1]), Self.zero + [UInt8](repeating: 32, count: bytes - 1))
-        miniature.set(hash, bytes: bytes + 36, expiry: 0, unixSeconds: 1)
-        for store in [primary, replica] {
-            store.time += 1
-            store.set(hash, value)
-        }
+        for node in nodes { node.time += 1 }
+        miniature.set(hash, bytes: bytes + 36, expiry: 0, now: nodes[0].now)
+        apply(.set, hash, value)
         exchangeReports()
     }
 
-    /// Increments a counter, or appends to it, and replicates the result. Returns whether the item was there.
+    /// Increments a counter, or appends to it. Returns whether the item was there.
     @discardableResult
     func change(_ number: Int, by kind: Operation.Kind) -> Bool {
-        let hash = TestStore.hash(number, in: [1])
-        return withUnsafeBytes(of: hash) { key in
-            let (_, change) = [UInt8(ascii: " ")].withUnsafeBytes { value in
+        apply(kind, TestStore.hash(number, in: [1]), [UInt8(ascii: " ")])
+    }
+
+    @discardableResult
+    private func apply(_ kind: Operation.Kind, _ hash: UInt64, _ value: [UInt8]) -> Bool {
+        let (primary, replica) = roles(hash)
+        let change = withUnsafeBytes(of: hash) { key in
+            value.withUnsafeBytes { value in
                 let operation = Operation(kind, hash: hash, key: key, value: value, delta: 1)
-                return primary.shards[0].apply(operation, version: primary.nextVersion(), now: primary.now)
+                return primary.shards[0].apply(operation, version: primary.nextVersion(), now: primary.now).change
             }
-            replica.version = primary.version
-            guard change == .stored, let item = primary.shards[0].peek(hash: hash, key: key, now: primary.now) else {
-                return false
+        }
+        replica.version = primary.version
+        if change == .stored { replicate(hash) }
+        return change == .stored
+    }
+
+    private func replicate(_ hash: UInt64) {
+        let (primary, replica) = roles(hash)
+        withUnsafeBytes(of: hash) { key in
+            guard var item = primary.shards[0].peek(hash: hash, key: key, now: primary.now) else { return }
+            item.value.withBytes { value in
+                item.value = ItemValue(value)
+                _ = replica.shards[0].put(item, now: replica.now)
             }
-            return replica.shards[0].put(item, now: replica.now)
         }
     }
 
     /// Whether both nodes have an item. It is no use of it.
-    func has(_ number: Int) -> Bool { [primary, replica].allSatisfy { $0.has(TestStore.hash(number, in: [1])) } }
+    func has(_ number: Int) -> Bool { nodes.allSatisfy { $0.has(TestStore.hash(number, in: [1])) } }
 
     private func exchangeReports() {
-        primary.shards[0].takeAccesses { for hash in $0 { replica.shards[0].noteAccess(hash: hash) } }
-        for (from, to) in [(replica, primary), (primary, replica)] {
+        for (from, to) in zip(nodes, nodes.reversed()) {
+            from.shards[0].takeAccesses { for hash in $0 { to.shards[0].noteAccess(hash: hash, now: to.now) } }
             for eviction in from.shards[0].takeEvictions() {
-                _ = to.shards[0].evict(eviction, keepsRead: to === primary, isRecorded: false, now: to.now)
+                let isProposal = roles(eviction.hash).primary === to
+                let result = to.shards[0].evict(eviction, keepsRead: isProposal, isRecorded: false, now: to.now)
+                if result == .kept { replicate(eviction.hash) }
             }
         }
     }
@@ -78,7 +91,8 @@ private final class Pair {
     @discardableResult
     func get(_ number: Int) -> Bool {
         let hash = TestStore.hash(number, in: [1])
-        if !miniature.get(hash, unixSeconds: 1) { miniatureMisses += 1 }
+        let primary = roles(hash).primary
+        if !miniature.get(hash, now: primary.now) { miniatureMisses += 1 }
         return withUnsafeBytes(of: hash) { primary.shards[0].find(hash: hash, key: $0, now: primary.now) != nil }
     }
 
@@ -105,14 +119,12 @@ private final class Pair {
         if get(number) {
             // A client of the miniature would have refilled it.
             let hash = TestStore.hash(number, in: [1])
-            if miniatureMisses > before { miniature.set(hash, bytes: bytes(number) + 36, expiry: 0, unixSeconds: 1) }
+            if miniatureMisses > before { miniature.set(hash, bytes: bytes(number) + 36, expiry: 0, now: nodes[0].now) }
             return false
         }
         set(number, bytes: bytes(number))
         return true
     }
-
-    var smallPercent: Int { primary.statistics.smallPoolBytes * 100 / (Self.capacity * 1036) }
 }
 
 @Suite struct EvictionTests {
@@ -149,11 +161,10 @@ private final class Pair {
         #expect(pair.misses(sessions) == 0)
     }
 
-    @Test(.slow) func `both nodes learn from lost tokens beside a busy main pool`() {
+    @Test(.slow) func `both nodes learn from lost tokens beside busy rows`() {
         var (random, lost) = (Xoshiro256(seed: 1), 0)
         let pair = Pair()
         for _ in 0..<(20 * full) { pair.lookAside(&random) }
-        #expect(pair.smallPercent < 15, "refills need no larger small pool")
         pair.write(600)
         for step in 0..<10_000 {
             if step == 8000 { pair.failOver() }
@@ -164,7 +175,7 @@ private final class Pair {
     }
 
     @Test(arguments: [20, 45])
-    func `sessions beside a busy main pool live until their first read, from the first eviction on`(percent: Int) {
+    func `sessions beside busy rows live until their first read, from the first eviction on`(percent: Int) {
         var (random, written, lost, asked) = (Xoshiro256(seed: 3), 0, 0, 0)
         var waiting: ArraySlice<(written: Int, number: Int)> = []
         let pair = Pair()
@@ -191,13 +202,11 @@ private final class Pair {
                 pair.set(number)
                 misses += 1
             }
-            // The first deploy finds the small pool at its least.
             let percent = misses * 100 / seen.count
             #expect(percent < (release == 2 ? 115 : 105), "release \(release)")
         }
     }
 
-    /// With late reads the small pool is large, and the main pool turns over faster than it.
     @Test(arguments: [false, true])
     func `a rewritten item lives as long as a new one`(hasLateReads: Bool) {
         let (pair, delay) = (Pair(), full * 7 / 10)
@@ -212,7 +221,8 @@ private final class Pair {
             for number in 0..<100 { pair.set(number) }
             let new = pair.write(100)
             writePages(full / 2)
-            #expect(new.count(where: pair.has) == 100 && (0..<100).count(where: pair.has) == 100, "round \(round)")
+            let left = [new, 0..<100].map { $0.count(where: pair.has) }
+            #expect(left == [100, 100], "round \(round)")
         }
     }
 
@@ -237,9 +247,9 @@ private final class Pair {
     }
 
     @Test(.slow, arguments: [30, 70], [false, true])
-    func `hot items survive a scan of writes, also with an enlarged small pool`(percent: Int, isEnlarged: Bool) {
+    func `hot items survive a scan of writes, also after items that were read once`(percent: Int, hasReadOnce: Bool) {
         let pair = Pair()
-        if isEnlarged { pair.write(2 * full, reads: 1) }
+        if hasReadOnce { pair.write(2 * full, reads: 1) }
         let hot = pair.write(full * percent / 100, reads: 3)
         pair.write(4 * full)
         #expect(pair.misses(hot) * 100 < hot.count)
@@ -254,38 +264,17 @@ private final class Pair {
 
     @Test func `a miniature forgets what expires or is deleted, and keeps its limits`() {
         var cache = MiniatureCache(capacityBytes: 100_000, itemsMax: 500)
-        for hash in 0..<400 as Range<UInt64> { cache.set(hash, bytes: 200, expiry: 10, unixSeconds: 1) }
+        for hash in 0..<400 as Range<UInt64> { cache.set(hash, bytes: 200, expiry: 10, now: at(1000)) }
         cache.touch(0, expiry: 0)
         cache.touch(1, expiry: 0)
-        cache.delete(1)
-        for hash in 400..<800 as Range<UInt64> { cache.set(hash, bytes: 200, expiry: 0, unixSeconds: 10) }
-        let hits = (0..<400 as Range<UInt64>).filter { cache.get($0, unixSeconds: 10) }
+        cache.delete(1, now: at(1000))
+        for hash in 400..<800 as Range<UInt64> { cache.set(hash, bytes: 200, expiry: 0, now: at(10_000)) }
+        let hits = (0..<400 as Range<UInt64>).filter { cache.get($0, now: at(10_000)) }
         #expect(hits == [0] && cache.evictions == 0)
-        for hash in 800..<2000 as Range<UInt64> { cache.set(hash, bytes: 100, expiry: 0, unixSeconds: 10) }
+        for hash in 800..<2000 as Range<UInt64> { cache.set(hash, bytes: 100, expiry: 0, now: at(10_000)) }
         #expect(cache.itemCount == 500)
-        cache.flush()
+        cache.removeAll { _ in true }
         #expect(cache.usedBytes == 0)
-    }
-
-    @Test func `large items pay more for a pass, and their ghosts admit fewer`() {
-        var policy = EvictionPolicy()
-        policy.observe(itemCount: 10, itemBytes: 10_000, small: 1, main: 9)
-        let draws = (0..<1000).map { EvictionPolicy.draw(hash: 7, version: $0 << 8) }
-        let left = [500, 1500, 9000].map { bytes in draws.reduce(0) { $0 + Int(policy.aged(3, bytes: bytes, draw: $1)) }
-        }
-        #expect(left[0] == 2000 && abs(left[1] - 1500) < 60 && left[2] == 0)
-        let admitted = [500, 4000].map { bytes in draws.count { policy.admits(bytes: bytes, draw: $0) } }
-        #expect(admitted[0] == 1000 && abs(admitted[1] - 250) < 50)
-    }
-
-    @Test func `a ghost is forgotten after about as many evictions as there are items`() {
-        let store = TestStore(StoreConfiguration(memoryBytes: 8 << 20), shards: 1)
-        let value = [UInt8](repeating: 1, count: 3000)
-        for number in 0..<12_000 { store.set(TestStore.hash(number, in: [1]), value) }
-        let remembered = (0..<12_000).count {
-            store.shards[0].cleaner.policies[0].ghosts.table.remove(TestStore.hash($0, in: [1]))
-        }
-        #expect(abs(remembered - store.statistics.items) * 3 < store.statistics.items)
     }
 
     @Test(arguments: [500, 10_000])

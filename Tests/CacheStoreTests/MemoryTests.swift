@@ -11,8 +11,8 @@ import Testing
         let value = String(repeating: "v", count: 100)
         for index in 0..<200 { _ = bench.run(Request(.set, "hot \(index)", value)) }
         for index in 0..<200 { #expect(bench.value("hot \(index)") != nil) }
-        for index in 0..<50_000 { _ = bench.run(Request(.set, "cold \(index)", value)) }
-        let survivors = (0..<200).count { bench.value("hot \($0)") != nil }
+        for index in 0..<50_000 { _ = bench.run(Request(.set, "cold \(index)", value), at: 1_001_000 + UInt64(index)) }
+        let survivors = (0..<200).count { bench.peeked("hot \($0)") != nil }
         #expect(survivors == 200)
         let statistics = bench.shard.statistics
         #expect(statistics.evictions > 40_000 && statistics.evictedUnfetched == statistics.evictions)
@@ -31,18 +31,22 @@ import Testing
         #expect(old >= 100 && statistics.evictedMilliseconds == old * 30_000)
     }
 
-    @Test func `an evicted key that comes back enters the main queue`() {
+    @Test func `a refill counts its miss, and continues the frequency of an evicted or deleted item`() {
         var bench = Bench(configuration: StoreConfiguration(memoryBytes: 256 << 10))
-        for index in 0..<8000 { _ = bench.run(Request(.set, "k\(index)", "value")) }
-        let evictions = bench.shard.statistics.evictions
-        #expect(evictions > 300)
+        func refill(_ key: String) -> UInt8? {
+            if bench.value(key) == nil { _ = bench.run(Request(.set, key, "value")) }
+            return Array(key.utf8).withUnsafeBytes {
+                bench.shard.peek(hash: bench.hasher(Array($0)), key: $0, now: at(1_000_000))?.frequency
+            }
+        }
+        for index in 0..<8000 { #expect(refill("k\(index)") ?? 0 >= 1) }
+        #expect(bench.shard.statistics.evictions > 300)
         // The most recently written of the evicted keys.
         let gone = (0..<8000).filter { bench.peeked("k\($0)") == nil }.suffix(100)
-        for index in gone { _ = bench.run(Request(.set, "k\(index)", "value")) }
-        #expect(bench.shard.statistics.ghostHits > 90)
-        #expect(bench.shard.items.segments.pools(of: 0).main.count > 0)
-        for index in 8000..<12_000 { _ = bench.run(Request(.set, "k\(index)", "value")) }
-        #expect(gone.allSatisfy { bench.peeked("k\($0)") != nil })
+        #expect(gone.count { refill("k\($0)") == 2 } > 80)
+        #expect(refill("new") == 1)
+        _ = bench.run(Request(.delete, "new"))
+        #expect(refill("new") == 2)
     }
 
     @Test func `a ghost table keeps the latest keys, and a lookup removes its key`() {
@@ -51,12 +55,12 @@ import Testing
         memset(memory, 0, sets * GhostTable.setBytes)
         defer { memory.deallocate() }
         let ghosts = GhostTable(memory: memory, setCount: sets)
-        for index in 0..<1000 as Range<UInt64> { ghosts.insert(KeyHash.mix(index)) }
+        for index in 0..<1000 as Range<UInt64> { ghosts.insert(KeyHash.mix(index), frequency: 2) }
         var remembered = 0
-        for index in 0..<1000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) { remembered += 1 }
+        for index in 0..<1000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) == 2 { remembered += 1 }
         #expect(remembered > 980)
         var left = 0
-        for index in 0..<100_000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) { left += 1 }
+        for index in 0..<100_000 as Range<UInt64> where ghosts.remove(KeyHash.mix(index)) > 0 { left += 1 }
         #expect(left < 20)
     }
 
@@ -207,13 +211,16 @@ import Testing
         }
         #expect(entry.value == request.value + other.value)
         #expect(bench.value("large") == nil && bench.shard.statistics.items == 0)
-        // A large item that is read survives a stream of small ones, and its chunks move with it.
+        // A large item that is read all the time survives a stream of small ones, and its chunks move with it.
         _ = bench.run(request)
         _ = bench.value("large")
         let small = String(repeating: "small", count: 60)
         for index in 0..<40_000 {
-            _ = bench.run(Request(.set, "small \(index)", small))
-            if index % 5000 == 0 { #expect(bench.peeked("large")?.value == request.value) }
+            _ = bench.run(Request(.set, "small \(index)", small), at: 1_000_000 + UInt64(index))
+            _ = request.key.withUnsafeBytes {
+                bench.shard.find(hash: bench.hasher(request.key), key: $0, now: at(1_000_000 + UInt64(index))) == nil
+            }
+            if index % 5000 == 0 { #expect((bench.peeked("large")?.value == request.value) == true) }
         }
         #expect(bench.shard.statistics.movedBytes > 1_000_000)
         #expect(bench.shard.faults().isEmpty)
@@ -237,14 +244,15 @@ import Testing
         let value = String(repeating: "v", count: 100)
         for index in 0..<30_000 {
             let request = Request(.set, "k\(index)", value)
-            _ = primary.run(request)
-            _ = replica.run(request)
+            let time = 1_000_000 + UInt64(index)
+            _ = primary.run(request, at: time)
+            _ = replica.run(request, at: time)
             // A few hot keys are read constantly.
-            for hot in 0..<3 { _ = primary.value("k\((index &* 7 &+ hot) % 200)") }
+            for hot in 0..<3 { _ = primary.value("k\((index &* 7 &+ hot) % 200)", at: time) }
             guard index % 50 == 0 else { continue }
             var hashes: [UInt64] = []
             primary.shard.takeAccesses { hashes = Array($0) }
-            for hash in hashes { replica.shard.noteAccess(hash: hash) }
+            for hash in hashes { replica.shard.noteAccess(hash: hash, now: at(time)) }
         }
         let held = (0..<200).filter { primary.peeked("k\($0)") != nil }
         let both = held.filter { replica.peeked("k\($0)") != nil }

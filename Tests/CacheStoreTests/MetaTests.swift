@@ -409,7 +409,12 @@ import Testing
             _ = bench.value("k\(index)")
         }
         let moved = bench.shard.statistics.movedBytes
-        for index in 0..<20_000 { _ = bench.run(Request(.set, "other \(index)", String(repeating: "v", count: 60))) }
+        for index in 0..<20_000 {
+            _ = bench.run(
+                Request(.set, "other \(index)", String(repeating: "v", count: 60)),
+                at: 1_001_000 + UInt64(index)
+            )
+        }
         #expect(bench.shard.statistics.movedBytes > moved + 10_000)
         for (key, metaFlags) in marked { #expect(bench.peeked(key)?.metaFlags == metaFlags, "\(key)") }
         #expect(bench.shard.faults().isEmpty)

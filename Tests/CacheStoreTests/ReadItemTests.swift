@@ -2,7 +2,7 @@ import CacheStore
 import ClusterCore
 import Testing
 
-/// An item that was read survives the next pass of the cleaner.
+/// An item that was read outlasts unread ones that are no smaller.
 @Suite struct ReadItemTests {
     private let key = Array("read".utf8)
     private let now = at(1_800_000_000_000)
@@ -19,20 +19,20 @@ import Testing
     private func survives(bytes: Int, _ event: (inout Shard) -> Void) -> Bool {
         var shard = Shard(slices: 0..<Slice.count, configuration: StoreConfiguration(memoryBytes: 4 << 20))
         put(key, bytes: bytes, into: &shard)
-        shard.noteAccess(hash: KeyHash.hash(key))
+        shard.noteAccess(hash: KeyHash.hash(key), now: now)
         event(&shard)
         for number in 0..<6000 { put(Array("other\(number)".utf8), bytes: 1000, into: &shard) }
         return shard.statistics.evictions > 1000 && shard.hasItem(hash: KeyHash.hash(key), now: now)
     }
 
-    @Test(arguments: [100, 50_000])
+    @Test(arguments: [100, 1000])
     func `a read item stays protected after a replica has evicted it`(bytes: Int) {
         let eviction = Eviction(hash: KeyHash.hash(key), version: 1)
         let isKept = survives(bytes: bytes) { _ = $0.evict(eviction, keepsRead: true, isRecorded: false, now: now) }
         #expect(isKept)
     }
 
-    @Test(arguments: [100, 50_000])
+    @Test(arguments: [100, 1000])
     func `a read item stays protected after an overwrite`(bytes: Int) {
         let isKept = survives(bytes: bytes) { put(key, bytes: bytes + 8, version: 2, into: &$0) }
         #expect(isKept)

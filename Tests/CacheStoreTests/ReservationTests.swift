@@ -39,6 +39,16 @@ import Testing
         }
     }
 
+    @Test func `each of many small reservations keeps its items, while one of them borrows the rest`() throws {
+        let store = TestStore(StoreConfiguration(memoryBytes: 16 << 20), shards: 1) { KeyHash.hash($0) }
+        let names = (10..<26).map { "app\($0)" }
+        store.reserve(ReservationMap(try Reservations(names.map { Reservation(.prefix($0), permille: 30) })))
+        for name in names.dropFirst() { store.write(name, 0..<100) }
+        store.write(names[0], 0..<30_000, isRead: true)
+        #expect(names.dropFirst().allSatisfy { store.count($0, 0..<100) == 100 })
+        #expect(store.count(names[0], 22_000..<30_000) > 7600 && store.faults() == [])
+    }
+
     @Test func `the index of tiny items counts against their own share`() throws {
         let store = try makeStore(["quiet": 30])
         store.write("quiet", 0..<740)
@@ -114,14 +124,14 @@ import Testing
         #expect(try image(["quiet": 20]) == image([:]))
     }
 
-    @Test func `idle reserved items do not make a shard look old`() throws {
+    @Test func `idle reserved items do not make a shard look idle`() throws {
         let store = try makeStore(["quiet": 20], shards: 1)
         store.write("quiet", 0..<Self.capacity)
         store.time += 3_600_000
         for round in 0..<40 {
             store.write("flood", (200 * round)..<(200 * round + 200))
-            let age = store.shards[0].reportMemory(now: store.now).ageMilliseconds
-            if round > 20 { #expect(try #require(age) < 60_000) }
+            let turnover = store.shards[0].memoryPressure(now: store.now)?.turnover
+            if round > 20 { #expect(try #require(turnover) < 60_000) }
         }
     }
 }
@@ -150,7 +160,7 @@ extension TestStore {
                     return shard.pointee.put(item, now: now)
                 }
                 if !isStored { Issue.record("\(prefix):\(number) was refused") }
-                if isRead { _ = shard.pointee.find(hash: hash, key: key, now: now) }
+                if isRead { shard.pointee.noteAccess(hash: hash, now: now) }
             }
             if number.isMultiple(of: 200) { tick() }
         }

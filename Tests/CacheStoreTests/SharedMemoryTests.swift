@@ -89,7 +89,7 @@ import Testing
         }
         write(hashes.prefix(95_000))
         for hash in hashes where store.has(hash) {
-            store.shard(of: Slice.index(of: hash)).pointee.noteAccess(hash: hash)
+            store.shard(of: Slice.index(of: hash)).pointee.noteAccess(hash: hash, now: store.now)
         }
         write(hashes.dropFirst(95_000))
         let had = store.statistics.items

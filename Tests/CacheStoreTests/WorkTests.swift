@@ -10,7 +10,7 @@ import Testing
     /// How many records the cleaner may visit for one write while it stays ahead of the writes.
     private func step(_ bytes: Int) -> Int {
         // The last batch of sixteen may exceed the limit.
-        Cleaner.stepRecords + Cleaner.passedPerByte * bytes / Record.headerBytes + 16
+        Cleaner.stepRecords + Cleaner.passedPerByte.upperBound * bytes / Record.headerBytes + 16
     }
 
     @Test(.slow, arguments: [1, 8] as [Int])

@@ -94,7 +94,7 @@ class FullCacheTest(HotRestarts):
         self.assertEqual(cluster.stop("n1"), 0)
         self.up(cluster)
         self.assertEqual(items.held().keys() ^ before.keys(), set())
-        # False matches of ghosts put a few items into the main pool, where unread writes do not displace them.
+        # A few old items may be worth more than the unread writes.
         reload("off", lambda count: count < plain / 100)
 
     def test_by_default_a_full_cache_compresses_once_it_has_a_replica(self) -> None:

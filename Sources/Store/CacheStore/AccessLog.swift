@@ -1,4 +1,4 @@
-/// The hashes of items whose frequency has risen, until they are taken. A replica sees no reads. From writes alone it would
+/// The access hints, which are hashes of items that were read, until they are taken. A replica sees no reads. From writes alone it would
 /// evict what is hot, so the primary reports these to it.
 struct AccessLog: ~Copyable {
     /// Further accesses are not recorded until these are taken.

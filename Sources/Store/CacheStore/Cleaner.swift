@@ -3,8 +3,8 @@ import Glibc
 
 /// Finds free segments for a shard: from the pool while that has some, and otherwise by cleaning one segment after another.
 ///
-/// `chooseVictim` with `alternative` is the only choice of a segment, `displace` the only way in which an item leaves memory for lack of it,
-/// and `evict` the only way in which it leaves the shard. The `EvictionPolicy` decides which pool is cleaned and what stays.
+/// `chooseLossless` and `chooseEviction` choose the segments. `displace` is the only way in which an item leaves memory for lack of it,
+/// and `evict` the only way in which it leaves the shard. An item stays if the `EvictionPolicy` finds it worth more than the price.
 /// Work is measured in *records*: each counts one, and one more for every `bytesPerRecord` of a live one.
 struct Cleaner: ~Copyable {
     /// Free segments that writes may not use, because cleaning needs them for the items that it moves.
@@ -14,9 +14,17 @@ struct Cleaner: ~Copyable {
     /// How many records a write cleans then.
     static let stepRecords = 24
     /// A write cleans at least this multiple of its own size, so that cleaning stays ahead of writes of any size.
-    static let passedPerByte = 3
-    /// How many records a write may consider for eviction without freeing a segment, before read items are evicted too.
+    /// It passes more, up to the second number, in a segment of which little leaves.
+    static let passedPerByte = 3...24
+    /// How many records a waiting write may consider for eviction in vain. The price rises meanwhile, and then nothing stays.
     static let examinedMax = 4096
+    /// The price doubles with so many of those records, from a quarter of them on.
+    private static let recordsPerDoubling: Float = 256
+    /// A record that leaves makes up for so many that stay.
+    private static let keptPerFreed = 8
+    /// A segment of new items that is this old is cleaned even if it frees little.
+    private static let stuckTurnovers: Float = 2
+    private static let recentMissesMax = 8192
     /// With `prefersCompaction`, a segment is compacted if this percentage of it is gaps.
     private static let resyncGapPercent = 6
     /// After this many records without a free segment, a write no longer compresses or keeps items that the disk does
@@ -33,7 +41,7 @@ struct Cleaner: ~Copyable {
         case compact
         /// The same for a segment of plain values that shrink.
         case compress
-        /// S3-FIFO: what was read moves to the main pool, and the rest leaves.
+        /// Items that are worth more than the price move to the main pool, and the rest leaves.
         case evict
         /// The segment's items move to the disk if they can, and stay in memory otherwise.
         case demote
@@ -43,11 +51,9 @@ struct Cleaner: ~Copyable {
     private struct Victim {
         let segment: UInt32
         let purpose: Purpose
-        /// The segment belongs to the main pool, and cleaned only so that the small pool grows. That never costs a read
-        /// item.
-        var isOptional = false
-        /// Items that were written after this Unix millisecond stay, because unread items of that age are still there.
-        var keptAfter = UInt64.max
+        /// Items of this worth or less leave.
+        var price = -Float.infinity
+        var passedPerByte = Cleaner.passedPerByte.lowerBound
         /// Values below this length stay, because the disk does not take them and others can make the room.
         var keptBytesBelow = 0
         var offset = 0
@@ -63,7 +69,12 @@ struct Cleaner: ~Copyable {
     private let inPlace = InPlace()
     private(set) var account: PoolAccount
     private(set) var policies: ReservationPolicies
+    let ghosts: GhostTable
+    /// Nil with a disk tier, which takes any frequency for a read.
+    private var misses: RecentMisses?
+    private var hasGhosts = false
     private var survey = DemotionSurvey()
+    private var victimCount = 0
     private let evenShare: Int
     /// `reserve`, or less in a tiny shard.
     private let reserveCount: Int
@@ -80,8 +91,10 @@ struct Cleaner: ~Copyable {
 
     init(pool: SegmentPool, shard: Int, map: ReservationMap) {
         account = PoolAccount(pool: pool, shard: shard)
-        let policy = EvictionPolicy(promotionHits: pool.configuration.promotionHits, protectsUnread: pool.disk == nil)
-        policies = ReservationPolicies(policy, ghosts: pool.ghostTable(of: shard), map: map)
+        policies = ReservationPolicies(weighsLosses: pool.disk == nil, map: map)
+        ghosts = pool.ghostTable(of: shard)
+        let missCount = StoreLayout.powerOfTwo(notAbove: pool.evenShare * pool.layout.segmentBytes / 512)
+        misses = pool.disk == nil ? RecentMisses(count: min(missCount, Self.recentMissesMax)) : nil
         evenShare = pool.evenShare
         reserveCount = pool.evenShare < 32 ? 1 : Self.reserve
     }
@@ -90,51 +103,61 @@ struct Cleaner: ~Copyable {
 
     // MARK: For the policy
 
-    /// Whether a new item enters the main pool, because its key was evicted shortly before. The ghost is forgotten.
     @inline(__always)
-    mutating func admits(_ hash: UInt64, to place: Place, bytes: Int, version: UInt64) -> Bool {
-        policies[place.reservation].policy.noteWrite(hash)
-        guard policies[place.reservation].ghosts.table.remove(hash) else { return false }
-        let draw = EvictionPolicy.draw(hash: hash, version: version)
-        return policies[place.reservation].policy.admits(bytes: bytes, draw: draw)
+    mutating func noteMiss(_ hash: UInt64) { misses?.insert(hash) }
+
+    /// The frequency of a new item; nil if its key was not missed shortly before.
+    @inline(__always)
+    mutating func frequency(ofRefill hash: UInt64) -> UInt8? {
+        guard misses?.remove(hash) == true else { return nil }
+        return 1 + (hasGhosts ? ghosts.remove(hash) : 0)
     }
 
-    /// See `EvictionPolicy.noteMiss`. A hint has no key, so each reservation is asked.
+    /// Remembers the frequency of an item that goes. Until the first eviction, the ghosts' memory is not even resident.
+    @inline(__always)
+    func leaveGhost(_ slot: UInt64, _ hash: UInt64) {
+        if hasGhosts { ghosts.insert(hash, frequency: Slot.frequency(slot)) }
+    }
+
+    /// Counts a write that has taken new memory. A resync says nothing about the load.
+    @inline(__always)
+    func noteAppend(bytes: Int, version: UInt64, in number: Int, _ items: borrowing ItemTable, now: Now) {
+        guard !prefersCompaction, policies[number].noteAppend(bytes: bytes, version: version) else { return }
+        advancePolicy(of: number, items, now)
+    }
+
     @inline(never)
-    mutating func noteMiss(_ hash: UInt64, isLoss: Bool = false) -> Bool {
-        for number in 0..<policies.count where policies[number].policy.noteMiss(hash, isLoss: isLoss) { return true }
-        return false
+    private func advancePolicy(of number: Int, _ items: borrowing ItemTable, _ now: Now) {
+        if policies[number].advance(now: now) { fitPolicy(of: number, items) }
     }
 
-    /// Lowers an item's frequency by the cost of one pass.
-    func age(_ slot: SlotPointer, hash: UInt64, _ items: borrowing ItemTable) {
-        let (record, number) = (items.record(slot.pointee), items.reservation(at: Slot.location(slot.pointee)))
-        let (before, draw) = (Slot.frequency(slot.pointee), EvictionPolicy.draw(hash: hash, version: record.version))
-        let after = policies[number].policy.aged(before, bytes: record.isStub ? 0 : record.plainByteCount, draw: draw)
-        slot.pointee &-= UInt64(before - after) &<< Slot.frequencyShift
+    /// While the pool has blocks, a reservation is expected to fill its share of an average shard.
+    private func fitPolicy(of number: Int, _ items: borrowing ItemTable) {
+        let (content, permille) = (items.content(of: number), items.ledger.map.permille(of: number))
+        let share = evenShare * items.layout.segmentBytes / Reservation.whole * permille
+        let held = max(content.bytes, items.chargedBytes(of: number) ?? 0)
+        policies[number].fit(
+            capacityBytes: max(held, account.isPoolScarce ? Self.lowWater * items.layout.segmentBytes : share),
+            itemCount: content.items,
+            itemBytes: content.bytes
+        )
     }
 
-    private mutating func observe(_ items: borrowing ItemTable) {
-        for number in 0..<policies.count {
-            let (content, pools) = (items.content(of: number), items.segments.pools(of: number))
-            policies[number].ghosts.resize(itemCount: content.items + items.stubs.count)
-            policies[number].policy.observe(
-                itemCount: content.items,
-                itemBytes: content.bytes,
-                small: pools.small.count,
-                main: pools.main.count
-            )
-        }
+    /// Whether an item that another node has evicted is worth twice this shard's price. Nearer to it, nodes differ by chance.
+    func isWorthKeeping(_ slot: UInt64, _ items: borrowing ItemTable, now: Now) -> Bool {
+        // A shard that has never been full has no price, and that of memory does not apply to the disk.
+        guard items.disk == nil, account.isPoolScarce || items.counters.evictions > 0 else { return true }
+        let number = items.reservation(at: Slot.location(slot))
+        let worth = policies.worth(of: items.record(slot), slot: slot, in: number, now: now)
+        return worth > policies.price(of: number, items, now: now) + 1
     }
 
     /// Changes the reservations.
     mutating func adopt(_ map: ReservationMap, _ items: inout ItemTable) {
         guard map != items.ledger.map else { return }
-        // Until the first eviction, the ghosts' memory is not even resident.
-        if items.counters.evictions > 0 { policies.forgetGhosts() }
-        policies.divide(by: map, continuing: map.numbers(in: items.ledger.map))
+        policies.divide(continuing: map.numbers(in: items.ledger.map))
         items.adopt(map)
-        observe(items)
+        for number in 0..<policies.count { fitPolicy(of: number, items) }
     }
 
     // MARK: For writes
@@ -156,7 +179,7 @@ struct Cleaner: ~Copyable {
     @inline(never)
     mutating func keepAhead(of bytes: Int, _ items: inout ItemTable, now: Now) {
         if victim == nil { _ = findRoom(for: Self.lowWater, &items, now) }
-        clean(limit: Self.stepRecords, passing: Self.passedPerByte &* bytes, &items, now)
+        clean(limit: Self.stepRecords, passing: (victim?.passedPerByte ?? 0) &* bytes, &items, now)
     }
 
     /// Gets `count` free segments beyond the reserve. False if cleaning cannot do that.
@@ -167,9 +190,15 @@ struct Cleaner: ~Copyable {
             if victim == nil, !findRoom(for: wanted, effort: inVain, &items, now) { return false }
             if inVain >= Self.effortMax { victim?.keptBytesBelow = 0 }
             guard let current = victim else { continue }
-            let records = cleanBatch(limit: .max, sparesRead: examined < Self.examinedMax, &items, now)
-            // Compaction does not show that unread items are scarce.
-            if current.purpose == .evict, !current.isOptional { examined += records }
+            let raised = Float(max(0, examined - Self.examinedMax / 4)) / Self.recordsPerDoubling
+            let (records, freed) = cleanBatch(
+                limit: .max,
+                surcharge: examined < Self.examinedMax ? raised : .infinity,
+                &items,
+                now
+            )
+            // Compaction does not show that cheap items are scarce.
+            if current.purpose == .evict { examined = max(0, examined + records - Self.keptPerFreed * freed) }
             inVain += records
             // Moving items takes a segment before the victim is freed, so only a new maximum is progress.
             if items.segments.freeCount > best { (inVain, examined, best) = (0, 0, items.segments.freeCount) }
@@ -191,21 +220,19 @@ struct Cleaner: ~Copyable {
         }
         let missing = freeCount - items.segments.freeCount
         if account.borrow(missing, .convenient, isResync: prefersCompaction, for: &items) { return true }
-        var next = chooseVictim(&items, now)
-        let wouldEvict = next == nil || next?.purpose == .evict
-        if wouldEvict, account.borrow(missing, .urgent, isResync: prefersCompaction, for: &items) {
-            return true
-        }
-        account.note(shortage: wouldEvict ? 1 : 0, isResync: prefersCompaction)
-        if wouldEvict, let usual = next { next = alternative(to: usual, effort: effort, &items, now) }
+        var next = chooseLossless(&items, now)
+        if next == nil, account.borrow(missing, .urgent, isResync: prefersCompaction, for: &items) { return true }
+        account.note(shortage: next == nil ? 1 : 0, isResync: prefersCompaction)
+        if next == nil { next = chooseEviction(effort: effort, &items, now) }
         if let next { begin(next, &items, now) }
         return next != nil
     }
 
     // MARK: In the background
 
-    /// Cleans about `limit` records of an expired segment.
+    /// Cleans about `limit` records of an expired segment, and lets the policies learn while writes are few.
     mutating func advance(limit: Int, _ items: inout ItemTable, now: Now) {
+        for number in 0..<policies.count where policies[number].isOverdue(now) { advancePolicy(of: number, items, now) }
         if items.segments.mayHaveExpired(now) {
             if victim == nil, let segment = items.segments.findExpired(now) {
                 begin(Victim(segment: segment, purpose: .expired), &items, now)
@@ -231,52 +258,48 @@ struct Cleaner: ~Copyable {
                 }
                 begin(Victim(segment: segment, purpose: .demote), &items, now)
             }
-            _ = cleanBatch(limit: 1, sparesRead: true, &items, now)
+            _ = cleanBatch(limit: 1, &items, now)
         }
     }
 
-    /// Continues from an image, which has neither the reserve nor the policy's state.
-    mutating func resume(_ items: inout ItemTable) {
-        _ = account.borrow(Self.reserve, .urgent, for: &items)
-        observe(items)
-        for number in 0..<policies.count { policies[number].policy.adoptObservedShare() }
+    /// Starts with an empty table, or with that of an image, which has neither the reserve nor the policies' state.
+    mutating func start(_ items: inout ItemTable) {
+        if items.segments.count > 0 { _ = account.borrow(Self.reserve, .urgent, for: &items) }
+        for number in 0..<policies.count { fitPolicy(of: number, items) }
     }
 
-    mutating func report(_ items: inout ItemTable, now: Now) -> MemoryReport {
+    /// The idle items of one reservation must not make a shard look cheap while it evicts valuable items of another.
+    func pressure(_ items: borrowing ItemTable, now: Now) -> MemoryPressure? {
+        items.evictingReservations.filter { items.content(of: $0).items > 0 }.map {
+            MemoryPressure(price: policies.price(of: $0, items, now: now), turnover: policies[$0].turnover)
+        }.max { $0.price < $1.price }
+    }
+
+    mutating func report(_ items: inout ItemTable) -> MemoryReport {
         account.returnSurplus(of: &items, keepsBatch: true)
-        observe(items)
-        // The idle items of one reservation must not make a shard look old while it evicts young items of another.
-        let ages = items.evictingReservations.compactMap { number in
-            // A main pool that is cleaned faster than the small one has only items that are being read.
-            let (small, main) = items.segments.ages(of: number, now)
-            return policies[number].policy.smallHasSurplus ? small : main.map { min($0, small ?? .max) }
-        }
         return MemoryReport(
             segmentCount: items.segments.count,
             pinnedCount: items.stubs.count == 0 ? 0 : items.segments.stubs.count + items.segments.index.count,
             gapBytes: items.segments.gapBytes,
-            ageMilliseconds: ages.min(),
             demand: account.report()
         )
     }
 
     /// Cleans about `limit` records in order to return `count` segments to the pool.
     ///
-    /// - Parameter evictsUntil: only segments that were opened by this Unix millisecond are evicted from; nil for none.
+    /// - Parameter priceMax: it evicts only while its price is at most this; nil for not at all.
     ///   A victim that is under way is finished in any case.
     /// - Returns: how many it has returned; nil if there was nothing to clean.
-    mutating func surrender(_ count: Int, evictsUntil: UInt64?, limit: Int, _ items: inout ItemTable, now: Now) -> Int?
-    {
+    mutating func surrender(_ count: Int, priceMax: Float?, limit: Int, _ items: inout ItemTable, now: Now) -> Int? {
         var left = limit
         while left > 0, items.segments.freeCount < Self.lowWater + count {
             if victim == nil {
-                guard var next = chooseVictim(&items, now) else { break }
-                let openedAt = items.segments.rows[Int(next.segment)].openedAt
-                if next.purpose == .evict, evictsUntil.map({ openedAt > $0 }) ?? true { break }
-                if next.purpose == .evict { next = alternative(to: next, effort: 0, &items, now) }
+                var next = chooseLossless(&items, now)
+                if next == nil, priceMax != nil { next = chooseEviction(effort: 1, &items, now) }
+                guard let next, next.price <= priceMax ?? .infinity else { break }
                 begin(next, &items, now)
             }
-            left -= cleanBatch(limit: left, sparesRead: true, &items, now)
+            left -= cleanBatch(limit: left, &items, now).records
         }
         let returned = account.returnSurplus(of: &items, keepsBatch: false)
         items.counters.surrenderedBytes &+= UInt64(returned * items.layout.segmentBytes)
@@ -285,9 +308,8 @@ struct Cleaner: ~Copyable {
 
     // MARK: The victim
 
-    /// An expired segment, a sparse one, or the oldest of the fullest reservation's pool that has too many.
-    private mutating func chooseVictim(_ items: inout ItemTable, _ now: Now) -> Victim? {
-        observe(items)
+    /// An expired segment, or a sparse one.
+    private func chooseLossless(_ items: inout ItemTable, _ now: Now) -> Victim? {
         if let segment = items.segments.findExpired(now) { return Victim(segment: segment, purpose: .expired) }
         // A compaction without room would evict items of any age.
         if items.segments.freeCount > 0 {
@@ -297,10 +319,7 @@ struct Cleaner: ~Copyable {
                 return Victim(segment: segment, purpose: .compact)
             }
         }
-        let number = items.fullestReservation
-        let pools = items.segments.pools(of: number)
-        let oldest = policies[number].policy.smallHasSurplus ? pools.small.oldest : pools.main.oldest
-        return oldest == SegmentTable.none ? nil : Victim(segment: oldest, purpose: .evict)
+        return nil
     }
 
     /// Items that were stored while there was room are at the old end of their pool.
@@ -312,56 +331,44 @@ struct Cleaner: ~Copyable {
         return items.compressStart(of: main) ? Victim(segment: main, purpose: .compress) : nil
     }
 
-    /// A way to make room that loses less than evicting from `usual`, at the price of more work; or `usual`.
+    /// A segment of the fullest reservation. Compression and the disk come first: they lose less, for more work.
     ///
     /// - Parameter effort: the records that the write has cleaned without freeing a segment.
-    private mutating func alternative(to usual: Victim, effort: Int, _ items: inout ItemTable, _ now: Now) -> Victim {
-        guard effort < Self.effortMax, items.segments.freeCount > 0 else { return usual }
-        let number = items.segments.rows[Int(usual.segment)].reservation
-        let (small, main) = (
-            items.segments.pools(of: number).small.oldest, items.segments.pools(of: number).main.oldest
-        )
-        if let next = chooseCompressible(&items) { return next }
-        if let bytesMin = items.disk?.configuration.itemBytesMin {
-            guard survey.hasLargeItems(items.segments, bytesMin: bytesMin) else { return usual }
-            // The pool ends in a long run of items that stay.
-            if effort >= Self.examinedMax, let segment = survey.findLargeItems(items.segments, bytesMin: bytesMin) {
-                return Victim(segment: segment, purpose: .demote)
-            }
-            return Victim(segment: usual.segment, purpose: .evict, keptBytesBelow: bytesMin)
-        }
-        var next = usual
-        if usual.segment == small, effort < Self.examinedMax,
-            case (let smallAge?, let mainAge?) = items.segments.ages(of: number, now),
-            policies[number].policy.growsSmall(smallAge: smallAge, mainAge: mainAge)
-        {
-            let keptAfter = items.segments.rows[Int(small)].openedAt
-            next = Victim(segment: main, purpose: .evict, isOptional: true, keptAfter: keptAfter)
-        }
-        guard effort > 0 || items.segments.freeCount <= reserveCount else { return next }
-        let segment = skipTinyItems(from: next.segment, items.segments)
-        return Victim(segment: segment, purpose: .evict, isOptional: next.isOptional, keptAfter: next.keptAfter)
-    }
-
-    /// A run of tiny items frees nothing, so a write that waits passes over it. Returns a later segment of the pool that
-    /// has others, or `oldest`.
-    private func skipTinyItems(from oldest: UInt32, _ segments: SegmentTable) -> UInt32 {
-        guard segments.rows[Int(oldest)].live > 0 else { return oldest }
-        let number = segments.rows[Int(oldest)].reservation
-        var (segment, distance) = (oldest, 0)
-        while segment != SegmentTable.none {
-            var hasOthers = false
-            // Only at powers of two, so that a long run costs few cache misses.
-            if distance.nonzeroBitCount <= 1, distance == 0 || !segments.rows[Int(segment)].isOpen {
-                segments.visitFirst(Self.batchMax, of: segment) { record, _ in
-                    hasOthers = record.kind == .chunk || !policies[number].policy.isTiny(bytes: record.plainByteCount)
-                    return !hasOthers
+    private mutating func chooseEviction(effort: Int, _ items: inout ItemTable, _ now: Now) -> Victim? {
+        var keptBytesBelow = 0
+        if effort < Self.effortMax, items.segments.freeCount > 0 {
+            if let next = chooseCompressible(&items) { return next }
+            if let bytesMin = items.disk?.configuration.itemBytesMin,
+                survey.hasLargeItems(items.segments, bytesMin: bytesMin)
+            {
+                if effort >= Self.examinedMax, let segment = survey.findLargeItems(items.segments, bytesMin: bytesMin) {
+                    return Victim(segment: segment, purpose: .demote)
                 }
+                keptBytesBelow = bytesMin
             }
-            if hasOthers { return segment }
-            (segment, distance) = (segments.rows[Int(segment)].next, distance + 1)
         }
-        return oldest
+        let number = items.fullestReservation
+        guard var found = policies.chooseVictim(in: number, keptBytesBelow: keptBytesBelow, items, now: now) else {
+            return nil
+        }
+        // New items that are worth keeping would otherwise hide the younger ones from the survey and from compression.
+        let oldest = items.segments.pools(of: number).small.oldest
+        victimCount &+= 1
+        if victimCount.isMultiple(of: 4), effort == 0, items.segments.freeCount > reserveCount,
+            oldest != SegmentTable.none,
+            Float(now.unixMilliseconds &- items.segments.rows[Int(oldest)].openedAt) > Self.stuckTurnovers
+                * policies[number].turnover
+        {
+            found.segment = oldest
+        }
+        let passed = Int(min(2 / max(found.yield, 0.01), Float(Self.passedPerByte.upperBound)))
+        return Victim(
+            segment: found.segment,
+            purpose: .evict,
+            price: found.price,
+            passedPerByte: max(passed, Self.passedPerByte.lowerBound),
+            keptBytesBelow: keptBytesBelow
+        )
     }
 
     private mutating func begin(_ next: Victim, _ items: inout ItemTable, _ now: Now) {
@@ -385,13 +392,27 @@ struct Cleaner: ~Copyable {
         guard let start = victim?.offset else { return }
         var left = limit
         while let offset = victim?.offset, left > 0 || offset &- start < bytes {
-            left -= cleanBatch(limit: left > 0 ? left : limit, sparesRead: true, &items, now)
+            left -= cleanBatch(limit: left > 0 ? left : limit, &items, now).records
         }
     }
 
-    /// Cleans up to a batch of the victim's records. Returns the work, which is at least 1.
-    private mutating func cleanBatch(limit: Int, sparesRead: Bool, _ items: inout ItemTable, _ now: Now) -> Int {
-        guard let current = victim else { return 1 }
+    /// Cleans up to a batch of the victim's records. Returns the work, which is at least 1, and its part that has freed memory.
+    ///
+    /// - Parameter surcharge: is added to the price.
+    private mutating func cleanBatch(
+        limit: Int,
+        surcharge: Float = 0,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) -> (records: Int, freed: Int) {
+        guard let current = victim else { return (1, 0) }
+        let movedBefore = items.counters.movedBytes
+        var price = current.price + surcharge
+        if current.purpose == .evict, surcharge == 0 {
+            // All items have aged if writes have paused since the survey.
+            let number = items.segments.rows[Int(current.segment)].reservation
+            price = min(price, policies.price(of: number, keptBytesBelow: current.keptBytesBelow, items, now: now))
+        }
         let end = Int(items.segments.rows[Int(current.segment)].used)
         var (records, offset) = (0, current.offset)
         withUnsafeTemporaryAllocation(of: Work.self, capacity: Self.batchMax) { batch in
@@ -405,9 +426,7 @@ struct Cleaner: ~Copyable {
                 visitedRecords &+= 1
                 records &+= 1
                 if record.kind == .filler { continue }
-                let hash =
-                    record.kind == .chunk
-                    ? ChunkRecord(record.raw).hash : record.isStub ? Stub(record).hash : items.hash(record.key)
+                let hash = items.hash(ofRecord: record)
                 batch[count] = Work(location: location, hash: hash, bytes: bytes)
                 items.index.prefetch(hash)
                 records &+= bytes / Self.bytesPerRecord
@@ -415,107 +434,43 @@ struct Cleaner: ~Copyable {
             }
             for position in 0..<count {
                 let purpose = batch[position].hash == sparedHash ? .compact : current.purpose
-                switch items.segments.record(batch[position].location).kind {
-                // Freed with an earlier record of the batch, because a value's chunks are removed together.
-                case .filler: continue
-                case .chunk: cleanChunk(batch[position], purpose, sparesRead, &items, now)
-                case .item, .tombstone: cleanItem(batch[position], purpose, sparesRead, &items, now)
-                }
+                // It may have been freed with an earlier record of the batch, because a value's chunks are removed together.
+                if items.segments.record(batch[position].location).kind == .filler { continue }
+                clean(batch[position], purpose, price: price, &items, now)
             }
         }
         victim?.offset = offset
         if offset >= end { finish(current.segment, &items) }
-        return records &+ 1
+        let (passed, moved) = (offset - current.offset, Int(items.counters.movedBytes &- movedBefore))
+        return (records &+ 1, records * (passed - moved) / max(1, passed))
     }
 
-    /// An eviction only moves the items of another reservation, which were written before the list changed.
-    @inline(__always)
-    private func purpose(
-        _ purpose: Purpose,
-        for work: Work,
-        of reservation: Int,
-        _ sparesRead: Bool,
-        _ items: borrowing ItemTable
-    ) -> Purpose {
-        purpose == .evict && sparesRead && reservation != items.reservation(at: work.location) ? .compact : purpose
-    }
-
-    /// Whether an item survives an eviction from its segment.
-    @inline(__always)
-    private func stays(_ slot: UInt64, _ head: Record, _ reservation: Int, _ sparesRead: Bool) -> Bool {
-        let isKept = policies[reservation].policy.keeps(
-            frequency: Slot.frequency(slot),
-            isMain: Slot.isMain(slot),
-            bytes: head.plainByteCount
-        )
-        let isYoung = head.version >> 16 > victim?.keptAfter ?? .max
-        return ((isKept || isYoung) && sparesRead) || (!head.isChunked && head.valueBytes < victim?.keptBytesBelow ?? 0)
-    }
-
-    /// Left in the small pool by a compaction, read items would form runs that are too long for one write to promote.
-    private func destination(_ slot: UInt64, _ head: Record, _ reservation: Int, _ purpose: Purpose) -> Place {
-        let isMain =
-            purpose == .evict || Slot.isMain(slot)
-            || policies[reservation].policy.isRead(frequency: Slot.frequency(slot), isMain: false)
-        let pool: Slot.Kind = Slot.isStub(slot) ? .stub : isMain ? .main : .small
-        return Place(pool: pool, reservation: reservation, expiry: head.expiry)
-    }
-
-    private mutating func cleanItem(
-        _ work: Work,
-        _ purpose: Purpose,
-        _ sparesRead: Bool,
-        _ items: inout ItemTable,
-        _ now: Now
-    ) {
-        guard let slot = items.index.slot(work.hash, location: work.location) else {
-            preconditionFailure("an item at \(work.location) is not in the index")
+    /// Moves, demotes or evicts the item of a record. A chunk is kept as long as its item, and they leave together.
+    private mutating func clean(_ work: Work, _ purpose: Purpose, price: Float, _ items: inout ItemTable, _ now: Now) {
+        let (record, slot) = (items.segments.record(work.location), items.slot(ofRecord: work.location, work.hash))
+        let (before, head) = (slot.pointee, items.record(slot.pointee))
+        if items.isDead(head, work.hash, now) {
+            leaveGhost(before, work.hash)
+            return items.reap(slot, work.hash, now)
         }
-        let (before, record) = (slot.pointee, items.record(slot.pointee))
-        if items.isDead(record, work.hash, now) { return items.reap(slot, work.hash, now) }
-        let number = items.reservation(of: record)
-        let purpose = self.purpose(purpose, for: work, of: number, sparesRead, items)
-        var frequency = Slot.frequency(before)
         if purpose == .demote, demote(slot, work.hash, &items, now) { return }
-        if purpose == .evict {
-            guard stays(before, record, number, sparesRead) else { return displace(slot, work.hash, &items, now) }
-            let draw = EvictionPolicy.draw(hash: work.hash, version: record.version)
-            frequency = policies[number].policy.keep(
-                frequency: frequency,
-                isMain: Slot.isMain(before),
-                bytes: record.plainByteCount,
-                draw: draw
-            )
+        let number = items.reservation(of: head)
+        // An item of another reservation was written before the list changed, and only moves there.
+        if purpose == .evict, number == items.reservation(at: work.location) || price == .infinity {
+            let keptBytesBelow = victim?.keptBytesBelow ?? 0
+            let isKept = !head.isChunked && head.valueBytes < keptBytesBelow
+            guard isKept || policies.worth(of: head, slot: before, in: number, now: now) > price else {
+                return displace(slot, work.hash, &items, now)
+            }
         }
-        let place = destination(before, record, number, purpose)
-        guard let location = move(work, of: record, to: place, purpose, &items, now) else {
+        let part = record.kind == .chunk ? ChunkRecord(record.raw).index : nil
+        let isMain = purpose == .evict || Slot.isMain(before) || Slot.frequency(before) > 1 || head.isFetched
+        let place = Place(pool: head.isStub ? .stub : isMain ? .main : .small, reservation: number, expiry: head.expiry)
+        guard let location = move(work, of: head, to: place, purpose, &items, now) else {
             return displace(slot, work.hash, &items, now)
         }
-        slot.pointee = Slot.moved(before, kind: place.pool, frequency: frequency, location: location)
-    }
-
-    /// A chunk is kept as long as its item. Evicting the item removes all of its chunks.
-    private mutating func cleanChunk(
-        _ work: Work,
-        _ purpose: Purpose,
-        _ sparesRead: Bool,
-        _ items: inout ItemTable,
-        _ now: Now
-    ) {
-        let part = ChunkRecord(items.segments.record(work.location).raw).index
-        let slot = items.slot(ofChunk: work.location)
-        let head = items.record(slot.pointee)
-        if items.isDead(head, work.hash, now) { return items.reap(slot, work.hash, now) }
-        if purpose == .demote, demote(slot, work.hash, &items, now) { return }
-        let (isMain, number) = (Slot.isMain(slot.pointee), items.reservation(of: head))
-        let purpose = self.purpose(purpose, for: work, of: number, sparesRead, items)
-        let place = destination(slot.pointee, head, number, purpose)
-        // The head's frequency changes when the head's own segment is cleaned.
-        let isLeftBehind = isMain && items.segments.rows[Int(items.segments.segment(of: work.location))].role != .main
-        guard purpose != .evict || (sparesRead && isLeftBehind) || stays(slot.pointee, head, number, sparesRead),
-            let location = move(work, of: head, to: place, purpose, &items, now)
-        else { return displace(slot, work.hash, &items, now) }
-        head.setChunkLocation(part, location)
+        if let part { return head.setChunkLocation(part, location) }
+        slot.pointee = Slot.moved(before, kind: place.pool, frequency: Slot.frequency(before), location: location)
     }
 
     /// Moves a record to the end of a pool, and returns its new location. Nil if there is no room.
@@ -577,7 +532,7 @@ struct Cleaner: ~Copyable {
         if isReported, isMissing { _ = evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion)) }
     }
 
-    /// Removes a live item for lack of room. An item from the small pool leaves a ghost.
+    /// Removes a live item for lack of room.
     ///
     /// - Parameters:
     ///   - isRecorded: whether the eviction is reported to other nodes.
@@ -590,10 +545,14 @@ struct Cleaner: ~Copyable {
         _ items: inout ItemTable,
         now: Now
     ) {
-        let (record, isMain) = (items.record(slot.pointee), Slot.isMain(slot.pointee))
-        let number = items.reservation(at: Slot.location(slot.pointee))
-        if !isMain { policies[number].ghosts.table.insert(hash) }
-        if !record.isStub { policies[number].policy.noteEviction(hash, isMain: isMain, bytes: record.plainByteCount) }
+        let (record, number) = (items.record(slot.pointee), items.reservation(at: Slot.location(slot.pointee)))
+        if !record.isStub, record.valueBytes >= HotValues.valueBytesMin, !record.isFetched {
+            items.compressor.noteUnreadEviction(
+                isEarly: 2 * Float(record.ageMilliseconds(now)) < policies[number].turnover
+            )
+        }
+        hasGhosts = misses != nil
+        leaveGhost(slot.pointee, hash)
         if !items.ledger.map.isEmpty { items.ledger.countEviction(of: record, in: number, now: now) }
         items.counters.countEviction(of: record, now: now)
         items.noteRemoval(of: record, hash, Removal(.evicted, at: now.unixSeconds), now)

@@ -8,8 +8,11 @@ struct StubCounts: Sendable {
     var bytes = 0
     var diskBytes = 0
 
-    /// The bytes of the stubs and their slots, in an index that is three quarters full.
-    var indexBytes: Int { bytes + count * 11 }
+    /// What a slot takes in an index that is three quarters full.
+    static let slotBytes = 11
+
+    /// The bytes of the stubs and their slots.
+    var indexBytes: Int { bytes + count * Self.slotBytes }
 }
 
 /// What a shard holds: its records, the index that finds them, and the sums of both. It keeps the three consistent, and
@@ -136,6 +139,22 @@ struct ItemTable: ~Copyable {
     /// The hash of the key that a slot is for.
     func hash(of slot: UInt64) -> UInt64 { Slot.isStub(slot) ? stub(slot).hash : hash(record(slot).key) }
 
+    /// The hash of the key that an item, a chunk or a stub belongs to.
+    @inline(__always)
+    func hash(ofRecord record: Record) -> UInt64 {
+        record.kind == .chunk ? ChunkRecord(record.raw).hash : record.isStub ? Stub(record).hash : hash(record.key)
+    }
+
+    /// The slot of the item that a live record belongs to.
+    @inline(__always)
+    func slot(ofRecord location: UInt64, _ hash: UInt64) -> SlotPointer {
+        if segments.record(location).kind == .chunk { return slot(ofChunk: location) }
+        guard let slot = index.slot(hash, location: location) else {
+            preconditionFailure("an item at \(location) is not in the index")
+        }
+        return slot
+    }
+
     /// The slot of a key's item or tombstone. A stub stands for every key with its hash, and no other slot has that hash.
     @inline(__always)
     func locate(_ hash: UInt64, _ key: UnsafeRawBufferPointer) -> SlotPointer? {
@@ -198,7 +217,6 @@ struct ItemTable: ~Copyable {
     @inline(__always)
     func view(_ record: Record, _ slot: UInt64, _ hash: UInt64, head: UInt64) -> ItemView {
         let isTombstone = record.kind == .tombstone
-        let frequency = Slot.frequency(slot)
         return ItemView(
             key: record.key,
             value: record.isPlain ? ItemValue(record.body) : ItemValue(record, source: source),
@@ -208,7 +226,7 @@ struct ItemTable: ~Copyable {
             unique: isTombstone ? 0 : record.unique,
             hash: hash,
             head: head,
-            frequency: Slot.isMain(slot) ? max(1, frequency) : frequency,
+            frequency: Slot.frequency(slot),
             isTombstone: isTombstone
         )
     }

@@ -20,7 +20,7 @@ public struct ItemView {
     @usableFromInline let head: UInt64
     /// The bit position of the meta flags, here and in a record's first word.
     @usableFromInline static var metaFlagsShift: UInt64 { 27 }
-    /// How often the item was read recently, 0 to 3; eviction decides by it. An item of the main pool has at least 1.
+    /// How often the key was requested, 0 to 3. The miss that the item has refilled counts too.
     public var frequency: UInt8
     /// A tombstone records that the key was deleted at `version`.
     public var isTombstone: Bool
@@ -119,13 +119,7 @@ public struct ItemView {
     var lastAccess: UInt32 { UInt32(truncatingIfNeeded: head &>> 32) & Record.accessMask }
 
     /// Seconds since the last access before this read. The record keeps 24 bits, so it wraps after 194 days.
-    public func idleSeconds(now: Now) -> UInt32 {
-        let seconds = (now.unixSeconds &- lastAccess) & Record.accessMask
-        // The last reader may have read the clock slightly later than this caller.
-        return seconds > Record.accessMask - Self.clockSlackSeconds ? 0 : seconds
-    }
-
-    private static let clockSlackSeconds: UInt32 = 3600
+    public func idleSeconds(now: Now) -> UInt32 { Record.idleSeconds(since: lastAccess, now: now) }
 
     /// The metadata for the reply to a request that changed nothing.
     public func facts(now: Now) -> ItemFacts {

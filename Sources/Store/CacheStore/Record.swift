@@ -224,6 +224,16 @@ struct Record {
     @inline(__always)
     var lastAccess: UInt32 { accessWord & Self.accessMask }
 
+    /// The seconds since a `lastAccess`.
+    @inline(__always)
+    static func idleSeconds(since lastAccess: UInt32, now: Now) -> UInt32 {
+        let seconds = (now.unixSeconds &- lastAccess) & accessMask
+        // The last reader may have read the clock slightly later than this caller.
+        return seconds > accessMask - clockSlackSeconds ? 0 : seconds
+    }
+
+    private static let clockSlackSeconds: UInt32 = 3600
+
     @inline(__always)
     func hasKey(_ other: UnsafeRawBufferPointer) -> Bool {
         let count = keyBytes

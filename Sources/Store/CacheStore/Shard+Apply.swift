@@ -27,6 +27,7 @@ extension Shard {
         // The key's slot holds a live item or a tombstone, or does not exist.
         var slot = items.locate(operation.hash, operation.key)
         if let found = slot, items.isDead(items.record(found.pointee), operation.hash, now) {
+            cleaner.leaveGhost(found.pointee, operation.hash)
             items.reap(found, operation.hash, now)
             slot = nil
         }
@@ -35,6 +36,7 @@ extension Shard {
         }
         let unique = operation.setsUnique ? operation.parameters.newUnique : itemRules.unique(at: version)
         let attempt = Attempt(version: version, unique: unique, now: now, slot: slot)
+        let before = attempt.itemSlot?.pointee
         let result =
             switch operation.kind {
             case .get: preconditionFailure("a get is answered before")
@@ -46,7 +48,13 @@ extension Shard {
             case .delete: remove(operation, attempt)
             case .metaGet: tell(operation, attempt)
             }
-        if case .none = result.change { return result }
+        switch result.change {
+        case .none: return result
+        case .stored, .altered: noteWrite(operation.hash, operation.key, isNew: before == nil, now)
+        case .removed:
+            if let before { cleaner.leaveGhost(before, operation.hash) }
+            note(.delete, operation.hash, operation.key, now)
+        }
         precondition(
             version > highest,
             "a change was stamped \(version), not above the slice's newest version and floor, \(highest)"
@@ -148,11 +156,13 @@ extension Shard {
         switch (operation.kind, attempt.itemSlot) {
         case (.add, let slot?):
             // A failed add counts as an access, but does not mark the item as fetched.
-            raiseFrequency(slot, operation.hash)
-            record(slot).noteAccess(attempt.now.unixSeconds, isRead: false)
+            noteRead(slot, record(slot), operation.hash, isFetch: false, attempt.now)
             return (.notStored, .none)
+        case (.add, nil):
+            // If the key's item was evicted, the add succeeds by mistake.
+            note(.loss, operation.hash, operation.key, attempt.now)
         case (.replace, nil), (.compareAndSet, nil):
-            noteMiss(operation.hash)
+            noteMiss(operation.hash, operation.key, attempt.now)
             return (operation.kind == .replace ? .notStored : .notFound, .none)
         case (.compareAndSet, let slot?):
             let (unique, old) = (operation.unique, record(slot))
@@ -202,7 +212,7 @@ extension Shard {
     private mutating func join(_ operation: Operation, _ attempt: Attempt) -> Decision {
         if let refusal = refusal(operation) { return (refusal, .none) }
         guard let slot = attempt.itemSlot else {
-            noteMiss(operation.hash)
+            noteMiss(operation.hash, operation.key, attempt.now)
             guard operation.parameters.options.contains(.creates) else { return (.notStored, .none) }
             let metaFlags: MetaFlags = operation.parameters.options.contains(.encodesKey) ? .encodedKey : []
             let made = create(operation, attempt, value: operation.value, flags: operation.flags, metaFlags: metaFlags)
@@ -210,7 +220,7 @@ extension Shard {
             return (.stored(unique: attempt.unique, valueBytes: operation.value.count), change)
         }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
-        Slot.raiseFrequency(slot)
+        noteUse(slot, operation.hash, attempt.now)
         let old = view(slot, operation.hash)
         let valueBytes = operation.value.count + old.value.count
         guard valueBytes <= valueBytesMax else { return (.notStored, .none) }
@@ -241,7 +251,7 @@ extension Shard {
     /// Increment wraps at 2^64, decrement stops at 0; a shorter result is padded with spaces to the old length.
     private mutating func count(_ operation: Operation, _ attempt: Attempt) -> Decision {
         guard let slot = attempt.itemSlot else {
-            noteMiss(operation.hash, isLoss: true)
+            noteMiss(operation.hash, operation.key, isLoss: true, attempt.now)
             return operation.parameters.options.contains(.creates)
                 ? createCounter(operation, attempt) : (.notFound, .none)
         }
@@ -251,7 +261,7 @@ extension Shard {
         if old.value.count == 0 || old.value.count > countableBytesMax { return (.nonNumeric, .none) }
         if operation.isRefused(by: record(slot)) { return (.exists, .none) }
         guard let before = old.value.withBytes({ DecimalNumber.parse($0) }) else { return (.nonNumeric, .none) }
-        Slot.raiseFrequency(slot)
+        noteUse(slot, operation.hash, attempt.now)
         // A number with so much padding that it is chunked or compressed is stored as a new record.
         let isWhole = old.value.whole != nil
         let number =
@@ -325,7 +335,7 @@ extension Shard {
     private mutating func touch(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let returnsValue = operation.kind == .getAndTouch
         guard let slot = attempt.itemSlot else {
-            noteMiss(operation.hash)
+            noteMiss(operation.hash, operation.key, attempt.now)
             return (returnsValue ? .miss : .notFound, .none)
         }
         let record = record(slot)
@@ -357,7 +367,7 @@ extension Shard {
     private mutating func tell(_ operation: Operation, _ attempt: Attempt) -> Decision {
         let options = operation.parameters.options
         guard let slot = attempt.itemSlot else {
-            if !options.contains(.leavesNoTrace) { noteMiss(operation.hash) }
+            if !options.contains(.leavesNoTrace) { noteMiss(operation.hash, operation.key, attempt.now) }
             return options.contains(.creates) ? createForReader(operation, attempt) : (.miss, .none)
         }
         let item = view(slot, operation.hash)

@@ -7,7 +7,7 @@ extension Shard {
         /// This shard does not have that version.
         case absent
         case evicted
-        /// The item was read here, so it stays, as if the cleaner had reached it.
+        /// The item is worth keeping here, so it stays.
         case kept
     }
 
@@ -38,7 +38,7 @@ extension Shard {
         return isFound
     }
 
-    /// Whether a hash has a live item that was read recently or is in the main pool.
+    /// Whether a hash has a live item whose key has been requested.
     public func hasReadItem(hash: UInt64, now: Now) -> Bool {
         var isFound = false
         visit(hash: hash, now: now) { isFound = isFound || (!$0.isTombstone && $0.frequency > 0) }
@@ -71,12 +71,16 @@ extension Shard {
     /// Evicts an item because another node has.
     ///
     /// - Parameters:
-    ///   - keepsRead: an item that was read since its last cleaning stays.
+    ///   - keepsRead: an item that was requested stays if it is worth this shard's price. Each time costs it one of its
+    ///     frequency, so the exchange ends even if the other node has no room.
     ///   - isRecorded: whether `takeEvictions` returns it, for further nodes.
     public mutating func evict(_ eviction: Eviction, keepsRead: Bool, isRecorded: Bool, now: Now) -> SharedEviction {
         releaseLimbo()
         guard let slot = locate(eviction) else { return .absent }
-        if keepsRead, Slot.frequency(slot.pointee) > 0 { return keep(eviction, at: slot, now: now) }
+        if keepsRead, Slot.frequency(slot.pointee) > 0, cleaner.isWorthKeeping(slot.pointee, items, now: now) {
+            Slot.lowerFrequency(slot)
+            return .kept
+        }
         cleaner.evict(slot, eviction.hash, isRecorded: isRecorded, followsPeer: true, &items, now: now)
         return .evicted
     }
@@ -87,22 +91,5 @@ extension Shard {
             return !Slot.isTombstone(slot) && record.version == eviction.version
                 && items.hash(of: slot) == eviction.hash
         }
-    }
-
-    /// Lowers the frequency, and moves the item to the end of the main pool. Left in place, it would be evicted next,
-    /// because the nodes of a slice reach an item at about the same time.
-    private mutating func keep(_ eviction: Eviction, at slot: SlotPointer, now: Now) -> SharedEviction {
-        let record = items.record(slot.pointee)
-        let place = Place(pool: .main, reservation: items.reservation(of: record), expiry: record.expiry)
-        let hasRoom = !record.isStub && makeRoom(record.byteCount, at: place, now: now)
-        // Making room may have moved, compressed or evicted the item.
-        guard let slot = locate(eviction) else { return .absent }
-        cleaner.age(slot, hash: eviction.hash, items)
-        let before = slot.pointee
-        guard hasRoom, Slot.isInMemory(before),
-            let location = items.move(Slot.location(before), bytes: items.record(before).byteCount, to: place, now: now)
-        else { return .kept }
-        slot.pointee = Slot.moved(before, kind: .main, frequency: Slot.frequency(before), location: location)
-        return .kept
     }
 }

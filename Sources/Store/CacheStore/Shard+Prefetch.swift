@@ -10,7 +10,7 @@ extension Shard {
         items.index.prefetch(hash)
     }
 
-    /// Prefetches what a write reads besides its bucket: the slice's row, and the ghosts if there are any.
+    /// Prefetches what a write reads besides its bucket: the slice's row.
     ///
     /// - Parameter words: the caller's own table with one word per slice, which is prefetched too.
     public func prefetchWrite(hash: UInt64, words: UnsafePointer<UInt32>) {
@@ -20,7 +20,6 @@ extension Shard {
         Prefetch.read(row)
         // Most rows span two cache lines.
         Prefetch.read(UnsafeRawPointer(row + 1) - 8)
-        if items.counters.evictions > 0 { Prefetch.read(cleaner.policies[0].ghosts.table.line(hash)) }
     }
 
     /// Prefetches a hash's item. Best called some time after `prefetchIndex`.

@@ -16,6 +16,7 @@ extension Shard {
         let row = items.rows[hash: item.hash]
         items.rows.settle(row, now: now)
         row.pointee.newest = max(row.pointee.newest, item.version)
+        note(.departure, item.hash, item.key, now)
         let isDead = items.isDead(item, now)
         if !isDead, item.key.count <= StoreConfiguration.keyBytesMax, item.value.count <= configuration.itemBytesMax,
             mayHold(valueBytes: item.value.count), let value = item.value.whole
@@ -72,13 +73,7 @@ extension Shard {
 
     /// Adopts the access frequency that an item had at the node which sent it.
     private func raiseFrequency(_ item: ItemView) {
-        guard let slot = items.locate(item.hash, item.key), Slot.frequency(slot.pointee) < item.frequency else {
-            return
-        }
-        // The other node reports 1 for an item of its main pool that has 0.
-        if item.frequency == 1, Slot.isMain(slot.pointee) { return }
-        let raise = min(item.frequency, Slot.frequencyMax) - Slot.frequency(slot.pointee)
-        slot.pointee &+= UInt64(raise) &<< Slot.frequencyShift
+        if let slot = items.locate(item.hash, item.key) { Slot.raiseFrequency(slot, to: item.frequency) }
     }
 
     /// Removes a key and leaves a tombstone of that version, also where the key is absent.
@@ -97,7 +92,7 @@ extension Shard {
 
     // MARK: Accesses
 
-    /// Whether changes of frequency are recorded for `takeAccesses`.
+    /// Whether access hints are recorded for `takeAccesses`.
     public var recordsAccesses: Bool {
         get { accesses.isEnabled }
         set { accesses.isEnabled = newValue }
@@ -106,7 +101,7 @@ extension Shard {
     /// How many accesses wait to be taken.
     public var recordedAccessCount: Int { accesses.count }
 
-    /// Hands out the hashes of the items whose frequency has risen since the last call, in order, and forgets them.
+    /// Hands out the access hints since the last call, in order, and forgets them.
     public mutating func takeAccesses(_ body: (UnsafeBufferPointer<UInt64>) -> Void) {
         accesses.take(body)
     }
@@ -116,33 +111,27 @@ extension Shard {
         accesses.take(hash, amongLatest: latest)
     }
 
-    /// Records a hint for a replica's read that has left the item's frequency as it was, but would have changed the
-    /// primary's record of accesses. That is at most one a second for each item.
-    public mutating func reportRead(of item: ItemView, now: Now) {
-        guard item.frequency == Slot.frequencyMax, !item.isFetched || item.idleSeconds(now: now) > 0 else { return }
-        if !accesses.record(item.hash) { items.counters.accessesDropped &+= 1 }
-    }
-
     /// Counts reads that a holder has answered by itself. It changes only the item's frequency, so views stay valid.
     public mutating func noteReads(_ count: Int, hash: UInt64) {
         guard let slot = items.index.first(hash, where: { !Slot.isTombstone($0) }) else { return }
-        for _ in 0..<min(count, Int(Slot.frequencyMax)) { raiseFrequency(slot, hash) }
+        for _ in 0..<min(count, Int(Slot.frequencyMax - Slot.frequency(slot.pointee))) {
+            Slot.raiseFrequency(slot)
+            hint(hash)
+        }
     }
 
-    /// Applies an access hint. Only hash bits are compared, so one hint in a few thousand credits the wrong item, which
-    /// is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`, unless the hash is a
-    /// `EvictionSample.missHint`.
+    /// Applies an access hint, which counts as a read. Only hash bits are compared, so one hint in a few thousand credits
+    /// the wrong item, which is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`.
     ///
-    /// - Parameter readAt: set if a replica has answered a read, which then counts like one of this node.
-    public mutating func noteAccess(hash: UInt64, readAt: Now? = nil) {
+    /// - Parameter isPrimary: whether this node is the slice's primary, and a replica has answered the read.
+    public mutating func noteAccess(hash: UInt64, isPrimary: Bool = false, now: Now) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
         let found = items.index.first(hash) { !Slot.isTombstone($0) }
         guard let slot = found else {
-            if cleaner.noteMiss(EvictionSample.missHint(hash)) { return }
             _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
         }
-        Slot.raiseFrequency(slot)
-        if let readAt, Slot.isInMemory(slot.pointee) { items.record(slot.pointee).noteAccess(readAt.unixSeconds) }
+        if Slot.isInMemory(slot.pointee) { items.record(slot.pointee).noteAccess(now.unixSeconds) }
+        noteUse(slot, hash, as: isPrimary ? .hit : .departure, now)
     }
 }

@@ -18,9 +18,8 @@ extension Shard {
                     if items.isDead(record, hash, now) { continue }
                     let item = items.view(slot.pointee, hash)
                     let bytes = item.isOnDisk ? Stub(record).range.count : items.bytes(of: record)
-                    // In the main pool, a lower frequency may stand for the extra passes of a tiny item.
-                    let readFrequency = Slot.isMain(slot.pointee) ? Slot.frequencyMax : 1
-                    visit(item, bytes, item.isFetched || Slot.frequency(slot.pointee) >= readFrequency)
+                    // A frequency of 1 may stand for the miss before a refill, except with a disk tier.
+                    visit(item, bytes, item.isFetched || item.frequency > (items.disk == nil ? 1 : 0))
                 }
             }
         }

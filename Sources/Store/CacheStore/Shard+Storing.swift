@@ -15,8 +15,9 @@ extension Shard {
         var metaFlags: MetaFlags = []
         /// The item counts as read already.
         var isFetched = false
-        /// The pool of a new item, unless its key is a ghost.
         var pool = Slot.Kind.small
+        /// The frequency of the item, unless it replaces one in memory.
+        var frequency: UInt8 = 0
         /// If true, the value is compressed even if the shard has room.
         var wasCompressed = false
         /// If false, the shard's `ItemRules` decide whether the record omits its CAS unique.
@@ -60,11 +61,10 @@ extension Shard {
         let bytes = draft.byteCount
         var old = old
         if let stub = old, Slot.isStub(stub.pointee) {
-            if Slot.frequency(stub.pointee) > 0 { return write(content, overRead: stub, now: now) }
+            content.frequency = Slot.frequency(stub.pointee)
             items.unlink(stub, content.hash)
             old = nil
         }
-        if let old { items.raiseFrequency(overwriting: old, content.hash, version: content.version, now: now) }
         let compresses =
             content.wasCompressed
             || (cleaner.compresses(items) && !items.noteOverwrite(old, with: draft, hash: content.hash))
@@ -75,7 +75,15 @@ extension Shard {
             items.counters.totalItems &+= 1
             return true
         }
-        return place(draft, hash: content.hash, in: content.pool, compresses: compresses, over: old, now: now)
+        return place(
+            draft,
+            hash: content.hash,
+            in: content.pool,
+            frequency: content.frequency,
+            compresses: compresses,
+            over: old,
+            now: now
+        )
     }
 
     /// Overwrites an item in place, if the new one fits and either both or neither have an expiry.
@@ -98,18 +106,14 @@ extension Shard {
         _ draft: RecordDraft,
         hash: UInt64,
         in pool: Slot.Kind,
+        frequency: UInt8,
         compresses: Bool,
         over old: SlotPointer?,
         now: Now
     ) -> Bool {
-        var (draft, bytes, place) = (draft, draft.byteCount, items.place(of: draft.key, in: pool, expiry: draft.expiry))
-        if let old, !Slot.isTombstone(old.pointee) {
-            // The item keeps its pool and its frequency.
-            if Slot.isMain(old.pointee) { place.pool = .main }
-        } else if items.counters.evictions > 0, cleaner.admits(hash, to: place, bytes: bytes, version: draft.version) {
-            place.pool = .main
-            items.counters.ghostHits &+= 1
-        }
+        var (draft, bytes) = (draft, draft.byteCount)
+        let place = items.place(of: draft.key, in: pool, expiry: draft.expiry)
+        cleaner.noteAppend(bytes: bytes, version: draft.version, in: place.reservation, items, now: now)
         if old == nil { makeRoomInIndex(hash, now: now) }
         let growth = compresses && compression == .always ? Compressor.growthBytesMax : 0
         guard makeRoom(bytes &+ growth, at: place, now: now) else { return false }
@@ -127,7 +131,7 @@ extension Shard {
         items.counters.totalItems &+= 1
         guard let slot, Slot.isInMemory(slot.pointee) else {
             if let slot { items.unlink(slot, hash) }
-            items.link(hash, draft.key, place.pool, location, bytes)
+            items.link(hash, draft.key, place.pool, location, bytes, frequency: frequency)
             return true
         }
         let before = slot.pointee
@@ -144,20 +148,15 @@ extension Shard {
         guard mayHold(valueBytes: content.valueBytes) else { return false }
         let chunkCount = items.layout.chunkCount(valueBytes: content.valueBytes)
         let tableBytes = Record.tableHeaderBytes + chunkCount * Record.tableEntryBytes
-        var place = items.place(of: content.key, in: content.pool, expiry: content.expiry)
+        let place = items.place(of: content.key, in: content.pool, expiry: content.expiry)
         var hasReplaced = false
-        var frequency: UInt8 = 0
+        var frequency = content.frequency
         if let old, !Slot.isTombstone(old.pointee) {
-            place.pool = Slot.isMain(old.pointee) ? .main : .small
             frequency = Slot.frequency(old.pointee)
             hasReplaced = true
             items.unlink(old, content.hash)
-        } else if items.counters.evictions > 0,
-            cleaner.admits(content.hash, to: place, bytes: content.draft.byteCount, version: content.version)
-        {
-            place.pool = .main
-            items.counters.ghostHits &+= 1
         }
+        cleaner.noteAppend(bytes: content.valueBytes, version: content.version, in: place.reservation, items, now: now)
         // The rest of an open segment is lost, but needs no free one.
         let segmentCount = items.layout.segmentCount(valueBytes: content.valueBytes) - 1
         // Freeing may take the extents of an empty page, and the index may then take one of the freed segments.

@@ -15,11 +15,9 @@ public import ClusterCore
 //
 // Items are appended to open segments as in a log, grouped by pool and expiry time (`OpenSegments`; Segcache, Yang and
 // others, NSDI 2021). Items that expire at about the same time share a segment, which is freed as a whole. Other space
-// is reclaimed by cleaning one segment at a time with S3-FIFO (Yang and others, "FIFO queues are all you need for cache
-// eviction", SOSP 2023). New items enter the small pool, whose share adapts. Cleaning its oldest segment moves the
-// items that were read to the main pool, and evicts the rest, whose hashes are kept as ghosts. Cleaning the main pool's
-// oldest segment keeps the items that were read since, and lowers their frequency. A use updates two bits in the index
-// and moves nothing. Segments that overwrites have made sparse are compacted first.
+// is reclaimed by cleaning one segment at a time. New items enter the small pool. Cleaning a segment moves the items that
+// are worth their memory to the main pool (`EvictionPolicy`), and evicts the rest. A use updates the item's frequency and
+// last access, and moves nothing. Segments that overwrites have made sparse are compacted first.
 //
 //     set ─▶ open segment of (pool, time class) ─▶ closed ─▶ cleaned ─▶ free
 //                                      index (`HashIndex`) ─▶ location of each item
@@ -79,7 +77,7 @@ public struct Shard: ~Copyable {
         items = ItemTable(slices: slices, shard: number, pool: pool, image: image?.shards[number], hash: hash)
         cleaner = Cleaner(pool: pool, shard: number, map: items.ledger.map)
         tombstones = TombstoneLog(pool)
-        if items.segments.count > 0 { cleaner.resume(&items) }
+        cleaner.start(&items)
     }
 
     /// Makes a store of one shard.
@@ -132,16 +130,8 @@ public struct Shard: ~Copyable {
 
     /// A plain read: expired, flushed and deleted items are misses, and so are those on disk. Counts as an access, frees nothing.
     public mutating func find(hash: UInt64, key: UnsafeRawBufferPointer, now: Now) -> ItemView? {
-        guard let slot = items.locate(hash, key) else {
-            noteMiss(hash)
-            return nil
-        }
+        guard let slot = slotToRead(hash, key, countsMiss: true, now) else { return nil }
         let record = items.record(slot.pointee)
-        guard Slot.isInMemory(slot.pointee) else { return nil }
-        guard !items.isDead(record, hash, now) else {
-            countDeadRead(record, hash, now)
-            return nil
-        }
         let head = record.head
         noteRead(slot, record, hash, now)
         return items.view(record, slot.pointee, hash, head: head)
@@ -149,24 +139,19 @@ public struct Shard: ~Copyable {
 
     /// `find` for a meta get that requests no change. The view has the access metadata from before this read. An item
     /// that `awaitsWinner` is returned without counting an access, because that get must go through `apply`.
+    ///
+    /// - Parameter isPrimary: false for a replica's read, which it hints to the primary.
     public mutating func look(
         hash: UInt64,
         key: UnsafeRawBufferPointer,
         leavesNoTrace: Bool = false,
+        isPrimary: Bool = true,
         now: Now
     ) -> ItemView? {
-        guard let slot = items.locate(hash, key) else {
-            if !leavesNoTrace { noteMiss(hash) }
-            return nil
-        }
+        guard let slot = slotToRead(hash, key, countsMiss: isPrimary && !leavesNoTrace, now) else { return nil }
         let record = items.record(slot.pointee)
-        guard Slot.isInMemory(slot.pointee) else { return nil }
-        guard !items.isDead(record, hash, now) else {
-            countDeadRead(record, hash, now)
-            return nil
-        }
         let item = items.view(record, slot.pointee, hash, head: record.head)
-        if !leavesNoTrace, !item.awaitsWinner { noteRead(slot, record, hash, now) }
+        if !leavesNoTrace, !item.awaitsWinner { noteRead(slot, record, hash, isPrimary: isPrimary, now) }
         return item
     }
 
@@ -179,6 +164,26 @@ public struct Shard: ~Copyable {
 
     // MARK: Helpers
 
+    /// The slot of a live item in memory.
+    @inline(__always)
+    private mutating func slotToRead(
+        _ hash: UInt64,
+        _ key: UnsafeRawBufferPointer,
+        countsMiss: Bool,
+        _ now: Now
+    ) -> SlotPointer? {
+        if let slot = items.locate(hash, key) {
+            if Slot.isInMemory(slot.pointee) {
+                guard items.isDead(items.record(slot.pointee), hash, now) else { return slot }
+                countDeadRead(items.record(slot.pointee), hash, now)
+            } else if Slot.isStub(slot.pointee) {
+                return nil
+            }
+        }
+        if countsMiss { noteMiss(hash, key, now) }
+        return nil
+    }
+
     @inline(never)
     private mutating func countDeadRead(_ record: Record, _ hash: UInt64, _ now: Now) {
         if items.isFlushed(record, hash, now) {
@@ -186,28 +191,6 @@ public struct Shard: ~Copyable {
         } else {
             items.counters.expiredReads &+= 1
         }
-    }
-
-    /// Counts a read; writes only what changes.
-    @inline(__always)
-    mutating func noteRead(_ slot: SlotPointer, _ record: Record, _ hash: UInt64, _ now: Now) {
-        raiseFrequency(slot, hash)
-        record.noteAccess(now.unixSeconds)
-        if record.mayBeLarge { items.noteLargeRead(record, hash) }
-    }
-
-    @inline(__always)
-    mutating func raiseFrequency(_ slot: SlotPointer, _ hash: UInt64) {
-        guard Slot.frequency(slot.pointee) < Slot.frequencyMax else { return }
-        Slot.raiseFrequency(slot)
-        if !accesses.record(hash) { items.counters.accessesDropped &+= 1 }
-    }
-
-    /// Counts a request that needs an item which the shard does not have; see `EvictionPolicy.noteMiss`.
-    @inline(__always)
-    mutating func noteMiss(_ hash: UInt64, isLoss: Bool = false) {
-        guard items.counters.evictions > 0, cleaner.noteMiss(hash, isLoss: isLoss) else { return }
-        if !accesses.record(EvictionSample.missHint(hash)) { items.counters.accessesDropped &+= 1 }
     }
 
     /// Frees `limbo`, which invalidates the views from the previous operation.

@@ -16,9 +16,6 @@ public struct StoreConfiguration: Sendable, Hashable {
     public var tombstoneSecondsMax: UInt32
     /// The most that tombstones may take, in bytes; beyond it the oldest go and raise the floor.
     public var tombstoneBytesMax: Int
-    /// How many reads an item needs in the small queue to be promoted to the main one, 1 to 3. More resists scans
-    /// better and adapts more slowly.
-    public var promotionHits: UInt8
     /// Nil without a disk tier. Its buffer counts towards `memoryBytes`.
     public var disk: DiskConfiguration?
 
@@ -28,15 +25,13 @@ public struct StoreConfiguration: Sendable, Hashable {
         itemBytesMax: Int = 1_048_576,
         tombstoneSeconds: UInt32 = 60,
         tombstoneSecondsMax: UInt32 = 3600,
-        tombstoneBytesMax: Int? = nil,
-        promotionHits: UInt8 = 1
+        tombstoneBytesMax: Int? = nil
     ) {
         self.memoryBytes = memoryBytes
         self.itemBytesMax = itemBytesMax
         self.tombstoneSeconds = tombstoneSeconds
         self.tombstoneSecondsMax = tombstoneSecondsMax
         self.tombstoneBytesMax = tombstoneBytesMax ?? memoryBytes / 50
-        self.promotionHits = promotionHits
     }
 
     /// The longest key in bytes.
@@ -107,9 +102,6 @@ public struct StoreConfiguration: Sendable, Hashable {
             throw StoreConfigurationError(
                 message: "tombstoneBytesMax is \(tombstoneBytesMax), which is not in 0...memoryBytes \(memoryBytes)"
             )
-        }
-        if promotionHits < 1 || promotionHits > Slot.frequencyMax {
-            throw StoreConfigurationError(message: "promotionHits is \(promotionHits), which is not in 1...3")
         }
     }
 }

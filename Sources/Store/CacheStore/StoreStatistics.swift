@@ -40,8 +40,6 @@ public struct StoreStatistics: Counts, Hashable {
     /// Reads that found an expired or flushed item whose memory was not taken back yet.
     public var expiredReads: UInt64 = 0
     public var flushedReads: UInt64 = 0
-    /// Stores that entered the main pool because their keys had been evicted shortly before.
-    public var ghostHits: UInt64 = 0
     /// Tombstones that a cap dropped early, each raising the floor of its slice.
     public var floorRaises: UInt64 = 0
 

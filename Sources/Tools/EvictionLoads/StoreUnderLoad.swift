@@ -1,13 +1,13 @@
 import CacheStore
 import ClusterCore
 
-/// A real shard, and optionally a replica with which it exchanges writes, access hints and evictions as nodes do.
+/// A real shard, or two that exchange writes, access hints and evictions as a pair of nodes does. Each is then the primary
+/// of half of the keys.
 final class StoreUnderLoad: CacheUnderLoad {
     private static let startMilliseconds: UInt64 = 1_800_000_000_000
     private static let slices = 0..<1
     private static let valueBytesMax = 1 << 17
 
-    /// The primary comes first.
     private let shards: UnsafeMutableBufferPointer<Shard>
     /// A key begins with its hash.
     private let key = UnsafeMutableRawBufferPointer.allocate(byteCount: Load.keyBytes, alignment: 8)
@@ -41,19 +41,24 @@ final class StoreUnderLoad: CacheUnderLoad {
         now = Now(instant: Instant(nanoseconds: time * 1_000_000), unixMilliseconds: Self.startMilliseconds + time)
         for index in shards.indices { shards[index].advance(now: now, budget: 256) }
         guard shards.count > 1 else { return }
-        let (primary, replica) = (shards.baseAddress.unsafelyUnwrapped, shards.baseAddress.unsafelyUnwrapped + 1)
-        primary.pointee.takeAccesses { for hash in $0 { replica.pointee.noteAccess(hash: hash) } }
-        for eviction in shards[1].takeEvictions() {
-            let isWanted =
-                eviction.version == Eviction.unknownVersion
-                ? shards[0].hasReadItem(hash: eviction.hash, now: now)
-                : shards[0].evict(eviction, keepsRead: true, isRecorded: false, now: now) == .kept
-            if isWanted { replicate(eviction.hash) }
+        for index in shards.indices {
+            var hints: [UInt64] = []
+            shards[index].takeAccesses { hints = Array($0) }
+            for hash in hints { shards[1 - index].noteAccess(hash: hash, now: now) }
         }
-        for eviction in shards[0].takeEvictions() {
-            _ = shards[1].evict(eviction, keepsRead: false, isRecorded: false, now: now)
+        for index in shards.indices {
+            for eviction in shards[index].takeEvictions() {
+                let (other, isProposal) = (1 - index, primary(of: eviction.hash) != index)
+                let isWanted =
+                    eviction.version == Eviction.unknownVersion
+                    ? isProposal && shards[other].hasReadItem(hash: eviction.hash, now: now)
+                    : shards[other].evict(eviction, keepsRead: isProposal, isRecorded: false, now: now) == .kept
+                if isWanted { replicate(eviction.hash) }
+            }
         }
     }
+
+    private func primary(of hash: UInt64) -> Int { Int(KeyHash.mix(hash) % UInt64(shards.count)) }
 
     func run(_ verb: Load.Verb, _ request: Load.Request) -> Bool {
         let hash = KeyHash.mix(UInt64(request.key) &+ 0x9e37_79b9_7f4a_7c15) >> Slice.bits
@@ -79,7 +84,7 @@ final class StoreUnderLoad: CacheUnderLoad {
             delta: 1
         )
         version = max(version + 1, now.unixMilliseconds << 16)
-        let (outcome, change) = shards[0].apply(operation, version: version, now: now)
+        let (outcome, change) = shards[primary(of: hash)].apply(operation, version: version, now: now)
         if shards.count > 1 { replicate(change, hash) }
         switch outcome {
         case .miss, .notFound: return false
@@ -94,20 +99,27 @@ final class StoreUnderLoad: CacheUnderLoad {
         switch change {
         case .none: break
         case .stored: replicate(hash)
-        case .removed: shards[1].addTombstone(hash: hash, key: UnsafeRawBufferPointer(key), version: version, now: now)
+        case .removed:
+            shards[1 - primary(of: hash)].addTombstone(
+                hash: hash,
+                key: UnsafeRawBufferPointer(key),
+                version: version,
+                now: now
+            )
         case .altered(let before):
-            guard let item = shards[0].peek(hash: hash, key: UnsafeRawBufferPointer(key), now: now) else { return }
-            shards[1].alter(item, from: before, now: now)
+            guard let item = shards[primary(of: hash)].peek(hash: hash, key: UnsafeRawBufferPointer(key), now: now)
+            else { return }
+            shards[1 - primary(of: hash)].alter(item, from: before, now: now)
         }
     }
 
     private func replicate(_ hash: UInt64) {
         key.storeBytes(of: hash, as: UInt64.self)
-        guard var item = shards[0].peek(hash: hash, key: UnsafeRawBufferPointer(key), now: now),
+        guard var item = shards[primary(of: hash)].peek(hash: hash, key: UnsafeRawBufferPointer(key), now: now),
             let start = copy.baseAddress
         else { return }
         item.value.copy(to: start)
         item.value = ItemValue(UnsafeRawBufferPointer(rebasing: copy[..<item.value.count]))
-        _ = shards[1].put(item, now: now)
+        _ = shards[1 - primary(of: hash)].put(item, now: now)
     }
 }

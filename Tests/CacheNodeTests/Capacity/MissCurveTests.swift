@@ -88,11 +88,12 @@ import Testing
             event.bytes = 100
             return event
         }
+        let start = Now(instant: Instant(nanoseconds: 0), unixMilliseconds: 1000)
         let flood = (1000..<6000).map { event($0, in: 0) }
-        for event in flood[..<2000] { caches.store(event, unixSeconds: 1) }
+        for event in flood[..<2000] { caches.store(event, now: start) }
         #expect(caches[flood[0]].usedBytes == 100_000)
         let sessions = (0..<290).map { event($0, in: 1) }
-        for event in sessions + flood[2000...] { caches.store(event, unixSeconds: 1) }
+        for event in sessions + flood[2000...] { caches.store(event, now: start) }
         #expect(caches[sessions[0]].itemCount == 290 && caches.usedBytes == 100_000)
     }
 

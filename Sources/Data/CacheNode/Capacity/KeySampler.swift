@@ -36,6 +36,8 @@ struct KeyEvent {
     let kind: Kind
     /// The key's number in the `ReservationMap`.
     let reservation: UInt8
+    /// See `MiniatureCache.prefix`.
+    var prefix: UInt16 = 0
 
     init(_ kind: Kind, id: UInt64, reservation: Int = 0) {
         self.reservation = UInt8(reservation)

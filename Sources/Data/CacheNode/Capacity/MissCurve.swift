@@ -116,7 +116,7 @@ package struct MissCurve: Sendable {
         let events = samples.events.filter { share.contains($0.id) }
         for index in caches.indices {
             var misses = 0
-            for event in events { misses += caches[index].apply(event, unixSeconds: now.unixSeconds) }
+            for event in events { misses += caches[index].apply(event, now: now) }
             totals.simulatedMisses[index] += Double(misses) / share.rate
         }
         eventsSinceFit += events.count

@@ -1,4 +1,5 @@
 import CacheStore
+import ClusterCore
 
 /// A `MiniatureCache` for each reservation. They share one capacity as the reservations of a shard do.
 struct ReservedMiniatures: Sendable {
@@ -27,12 +28,12 @@ struct ReservedMiniatures: Sendable {
     }
 
     /// Stores an event's item, and makes room in the reservations that have the most for their shares.
-    mutating func store(_ event: KeyEvent, unixSeconds: UInt32) {
-        self[event].set(event.id, bytes: Int(event.bytes), expiry: event.expiry, unixSeconds: unixSeconds)
+    mutating func store(_ event: KeyEvent, now: Now) {
+        self[event].set(event.id, prefix: event.prefix, bytes: Int(event.bytes), expiry: event.expiry, now: now)
         while !map.isEmpty, usedBytes > capacityBytes || caches.reduce(0, { $0 + $1.itemCount }) > itemsMax,
             let fullest = map.fullest(bytes: { caches[$0].itemCount > 0 ? caches[$0].usedBytes : nil })
         {
-            caches[fullest].evictOne(unixSeconds: unixSeconds)
+            caches[fullest].evictOne(now: now)
         }
     }
 

@@ -1,4 +1,5 @@
 import CacheStore
+import ClusterCore
 
 /// A miniature of the store at another capacity, together with what clients would have done differently there.
 struct SimulatedCache: Sendable {
@@ -19,29 +20,31 @@ struct SimulatedCache: Sendable {
     mutating func removeAll(where isRemoved: (UInt64) -> Bool) { miniatures.removeAll(where: isRemoved) }
 
     /// Returns how many of the event's reads miss.
-    mutating func apply(_ event: KeyEvent, unixSeconds now: UInt32) -> Int {
+    mutating func apply(_ event: KeyEvent, now: Now) -> Int {
         switch event.kind {
         case .hit, .miss: break
         case .stored:
             let missedAt = sparedRefills.removeValue(forKey: event.id)
-            if missedAt.map({ now &- $0 > Self.refillSeconds }) ?? true { miniatures.store(event, unixSeconds: now) }
+            if missedAt.map({ now.unixSeconds &- $0 > Self.refillSeconds }) ?? true {
+                miniatures.store(event, now: now)
+            }
         case .touched: miniatures[event].touch(event.id, expiry: event.expiry)
         case .removed:
             sparedRefills[event.id] = nil
-            miniatures[event].delete(event.id)
+            miniatures[event].delete(event.id, now: now)
         }
         guard event.reads > 0 else { return 0 }
-        let isHit = miniatures[event].get(event.id, unixSeconds: now)
+        let isHit = miniatures[event].get(event.id, now: now)
         if event.kind == .miss {
             guard isHit else { return Int(event.reads) }
             if sparedRefills.count == Self.sparedRefillsMax { sparedRefills.removeAll(keepingCapacity: true) }
-            sparedRefills[event.id] = now
+            sparedRefills[event.id] = now.unixSeconds
         } else if !isHit {
             // The client would have refilled it.
-            miniatures.store(event, unixSeconds: now)
+            miniatures.store(event, now: now)
         }
         for _ in 0..<min(event.reads - 1, Self.effectiveReadsMax) {
-            _ = miniatures[event].get(event.id, unixSeconds: now)
+            _ = miniatures[event].get(event.id, now: now)
         }
         return isHit ? 0 : 1
     }

@@ -179,7 +179,7 @@ enum Metrics {
         )
         page.gauge(
             "henge_store_small_pool_bytes",
-            "Bytes of the store's segments in which new items wait for their first read.",
+            "Bytes of the store's segments with new items, which the cleaner has not moved yet.",
             UInt64(facts.store.smallPoolBytes)
         )
         page.add(facts.store.compression)

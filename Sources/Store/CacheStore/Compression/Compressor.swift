@@ -31,6 +31,8 @@ struct Compressor: ~Copyable {
 
     var mode = CompressionMode.off
     var hot: HotValues
+    /// Of the large values that were lately evicted unread, the share that had stayed for less than half a turnover.
+    private(set) var earlyShare: Float = 0
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
     private(set) var statistics = CompressionStatistics()
@@ -148,6 +150,8 @@ struct Compressor: ~Copyable {
         dictionary.references += sign
         freeIfUnused(block.dictionaryID)
     }
+
+    mutating func noteUnreadEviction(isEarly: Bool) { earlyShare += ((isEarly ? 1 : 0) - earlyShare) / 32 }
 
     mutating func countExpansion() { statistics.expansions += 1 }
 

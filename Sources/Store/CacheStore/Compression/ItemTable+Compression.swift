@@ -8,8 +8,6 @@ extension ItemTable {
     private static let probeRecords = 32
     private static let probeBytes = 64 << 10
     private static let probeGainShare = 16
-    /// The small pool is short while it has less than one part in this many of both pools' segments.
-    private static let shortPoolShare = 5
 
     // MARK: Values that stay plain
 
@@ -41,15 +39,13 @@ extension ItemTable {
         return isPrefix || isSuffix
     }
 
-    /// A large value stays plain while it is hot. It also does in a short small pool: most values leave that unread, and
+    /// A large value stays plain while it is hot. A new one also does while unread ones are evicted early, because
     /// compressing them would take much time for little room.
-    private mutating func keepsPlain(valueBytes: Int, hash: UInt64, in pool: Slot.Kind, of reservation: Int) -> Bool {
+    private mutating func keepsPlain(valueBytes: Int, hash: UInt64, in pool: Slot.Kind) -> Bool {
         guard valueBytes >= HotValues.valueBytesMin else { return false }
         compressor.hot.start()
         if compressor.hot.isHot(hash) { return true }
-        let pools = segments.pools(of: reservation)
-        return compressor.mode == .whenFull && pool == .small
-            && pools.small.count * Self.shortPoolShare < pools.small.count + pools.main.count
+        return compressor.mode == .whenFull && pool == .small && compressor.earlyShare > 0.5
     }
 
     // MARK: Compressing
@@ -63,7 +59,7 @@ extension ItemTable {
         at place: Place,
         growth: Int = 0
     ) -> CompressedBlock? {
-        if keepsPlain(valueBytes: draft.bodyBytes, hash: hash, in: place.pool, of: place.reservation) { return nil }
+        if keepsPlain(valueBytes: draft.bodyBytes, hash: hash, in: place.pool) { return nil }
         let isSplit = part.upperBound > draft.first.count
         return withUnsafeTemporaryAllocation(byteCount: isSplit ? part.count : 0, alignment: 1) { joined in
             if isSplit, let start = joined.baseAddress { draft.copy(part, to: start) }
@@ -91,8 +87,7 @@ extension ItemTable {
     mutating func compressRecord(at location: UInt64, of head: Record, hash: UInt64, for pool: Slot.Kind) -> Bool {
         let record = segments.record(location)
         guard !record.isStub, !record.isChunked, !record.isCompressed else { return true }
-        let reservation = segments.rows[Int(segments.segment(of: location))].reservation
-        if keepsPlain(valueBytes: head.valueBytes, hash: hash, in: pool, of: reservation) { return false }
+        if keepsPlain(valueBytes: head.valueBytes, hash: hash, in: pool) { return false }
         guard let block = compress(record.payload, key: head.key, version: head.version, bytesMax: record.bodyBytes)
         else { return true }
         let oldBytes = record.byteCount
@@ -122,7 +117,8 @@ extension ItemTable {
                 let isChunk = record.kind == .chunk
                 let head = isChunk ? self.record(slot(ofChunk: location).pointee) : record
                 // A value that is kept plain says nothing about the others.
-                guard compressRecord(at: location, of: head, hash: hash(head.key), for: pool) else { return true }
+                guard compressRecord(at: location, of: head, hash: hash(head.key), for: head.isFetched ? .main : pool)
+                else { return true }
             }
             bytes += oldBytes
             return bytes < Self.probeBytes

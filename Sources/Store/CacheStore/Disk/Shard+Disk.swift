@@ -47,9 +47,13 @@ extension Shard {
         let hash = record.item.hash
         guard let slot = liveStub(hash, now) else { return }
         items.counters.diskHits &+= 1
-        raiseFrequency(slot, hash)
-        if Slot.frequency(slot.pointee) == record.inheritedFrequency { raiseFrequency(slot, hash) }
-        guard cleaner.policies[0].ghosts.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
+        if Slot.frequency(slot.pointee) < Slot.frequencyMax { hint(hash) }
+        noteUse(slot, hash, now)
+        if Slot.frequency(slot.pointee) == record.inheritedFrequency {
+            Slot.raiseFrequency(slot)
+            hint(hash)
+        }
+        guard cleaner.ghosts.noteDiskHit(hash, itemsInMemory: items.itemCount - items.stubs.count),
             items.disk?.pressure(now: now.instant) == DiskLog.Pressure.none
         else { return }
         promote(record, isRead: true, now: now)
@@ -80,17 +84,6 @@ extension Shard {
         }
         (items.counters.totalItems, items.counters.promotions) = (totalItems, items.counters.promotions &+ 1)
         if !isRead { items.record(slot.pointee).noteAccess(item.lastAccess, isRead: false) }
-        // With a frequency of 0, the item would be evicted as soon as a replica evicts it.
-        if item.frequency > 0, Slot.frequency(slot.pointee) == 0 { slot.pointee &+= 1 &<< Slot.frequencyShift }
-    }
-
-    /// Overwrites an item on disk that was read. The new item enters the main pool, as a read item in memory would.
-    @inline(never)
-    mutating func write(_ content: Content, overRead stub: SlotPointer, now: Now) -> Bool {
-        var content = content
-        content.pool = .main
-        items.unlink(stub, content.hash)
-        return write(content, over: nil, now: now)
     }
 
     // MARK: Changes without the record
@@ -141,7 +134,7 @@ extension Shard {
         if items.isDead(items.record(slot.pointee), entry.hash, now) {
             items.reap(slot, entry.hash, now)
         } else if treatment == .skip {
-            age(slot)
+            Slot.lowerFrequency(slot)
         } else if treatment != .keepAll, kept.isUnconfirmed(Slice.index(of: entry.hash)) {
             items.unlink(slot, entry.hash)
         } else if treatment == .keepNone || treatment == .keepRead && Slot.frequency(slot.pointee) == 0 {
@@ -158,7 +151,7 @@ extension Shard {
     mutating func rewrite(_ record: DiskRecord, isAged: Bool, now: Now) -> Bool {
         guard let disk = items.disk, let slot = locateStub(of: record.item) else { return true }
         switch move(record, at: slot, in: disk, now) {
-        case nil: if isAged { age(slot) }
+        case nil: if isAged { Slot.lowerFrequency(slot) }
         case .busy: return false
         case .behind where cleaner.evictionLog.keepsLostItems: items.loseRecord(slot)
         case .behind, .other: cleaner.evict(slot, record.item.hash, &items, now: now)
@@ -184,10 +177,6 @@ extension Shard {
             return nil
         case .failure(let refusal): return refusal
         }
-    }
-
-    private func age(_ slot: SlotPointer) {
-        if Slot.frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< Slot.frequencyShift }
     }
 
     mutating func sweepStubs(limit: Int, now: Now) { stubSweep.advance(limit: limit, &items, &cleaner, now: now) }

@@ -1,120 +1,190 @@
 import ClusterCore
+import Glibc
 
-/// The decisions of eviction, for the `Cleaner` and the `MiniatureCache`: S3-FIFO with a size rule and an adaptive small pool.
+// Eviction by learned worth.
+//
+// Problem. Recency and frequency predict reads well for some keys and badly for others. A token is worth most just before
+// its only read, and nothing after it. Fixed rules that suit one load lose on the next.
+//
+// Approach. An item stays if its expected hits per byte and second exceed a price. A `WaitSample` follows some keys and
+// fills a `WorthTable`, which gives the expectation for each kind of item (`KeyFamilies`) and age. A `VictimSurvey` sets the
+// price, and finds the segments with the most bytes below it. `henge-eviction-bench` shows what a change does.
+//
+// A shard learns only from the slices that it is the primary of, where it sees all requests in order. Keys hash evenly, so
+// the result holds for its replicas too.
+
+/// What the policy knows of an item. Its size is that without compression, so that nodes agree.
+struct ItemTraits {
+    /// See `KeyFamilies.prefix`.
+    var prefix: UInt32
+    var version: UInt64
+    /// Unix seconds; 0 is never.
+    var expiry: UInt32
+    var frequency: UInt8
+    var isFetched: Bool
+    var bytes: Int
+    /// Since its last use or write.
+    var idleMilliseconds: UInt64
+
+    /// In seconds, from its last write on; 0 if it never expires.
+    var ttl: UInt32 { expiry == 0 ? 0 : UInt32(clamping: max(1, Int(expiry) - Int(version >> 16) / 1000)) }
+}
+
+extension ItemTraits {
+    @inline(__always)
+    init(_ head: Record, slot: UInt64, now: Now) {
+        let (written, seconds) = (head.ageMilliseconds(now), Record.idleSeconds(since: head.lastAccess, now: now))
+        // The record has only the second of a later use. The best guess is its middle, or its end for a hot item.
+        let used = UInt64(seconds) &* 1000 &+ now.unixMilliseconds % 1000
+        let isHot = Slot.frequency(slot) == Slot.frequencyMax && head.isFetched
+        let guess: UInt64 = isHot ? 1000 : 500
+        self.init(
+            prefix: KeyFamilies.prefix(of: head.key),
+            version: head.version,
+            expiry: head.expiry,
+            frequency: Slot.frequency(slot),
+            isFetched: head.isFetched,
+            bytes: head.plainByteCount + StubCounts.slotBytes,
+            idleMilliseconds: used < written || isHot ? max(used, guess) - guess : written
+        )
+    }
+}
+
+/// Learns what the items of one reservation are worth, for the `Cleaner` and the `MiniatureCache`.
 ///
-/// Plain S3-FIFO gives unread items a tenth of the memory. That suits keys that are refilled after a miss, and loses
-/// sessions, tokens and job results before their first read. So an `EvictionSample` finds out which evicted items clients
-/// miss, and `PoolShares` gives the memory to their pool.
-///
-/// A replica sees the same events through access hints and shared evictions, so it arrives at the same shares. All sizes are
-/// those without compression. `henge-eviction-bench` shows what a change of a rule does.
+/// Its unit of time is the *turnover*, in which as many bytes are written as the reservation holds.
 struct EvictionPolicy: Sendable {
-    /// From this share on the small pool counts as enlarged.
-    private static let enlargedShare = 0.33
-    /// An item counts as tiny if the mean is more than this many times its size.
-    private static let tinyFactor = 4
+    /// Added to the worth of an item that should leave only after all others.
+    static let protection: Float = 32
+    /// A hit that prevents a loss counts as so many.
+    private static let lossWeight: Float = 8
+    /// In a *round*, the sample is swept and each kind is updated once.
+    private static let roundsPerTurnover = 8
+    private static let stepsPerTurnover = roundsPerTurnover * WaitSample.stripeCount
+    /// Counts fade to 1/e in so many turnovers.
+    private static let memoryTurnovers: Float = 3
+    private static let turnoverLimits: ClosedRange<Float> = 16...604_800_000
+    /// The table of a family takes a 50th of this.
+    private static let bytesPerFamily = 512 << 10
+    /// Four marks of this distance span at least a tenth of a turnover.
+    private static let marksPerTurnover = 30
+    /// An item that is in use is hinted at least once in 2 to this power seconds.
+    private static let hintShiftMax = 10
 
-    private let promotionHits: UInt8
-    /// False with a disk tier, where an item that leaves memory is not lost.
-    private let protectsUnread: Bool
-    private var shares = PoolShares()
-    private var sample = EvictionSample()
-    private var hasEvicted = false
+    private let inPlace = InPlace()
+    /// In milliseconds.
+    private(set) var turnover: Float = 60_000
+    private(set) var capacityBytes = 1
+    private var meanBytes: Float = 512
+    private var hintShift: UInt32 = 2
+    private var table: WorthTable
+    private var families = KeyFamilies()
+    private var sample = WaitSample()
+    /// The steps so far, the Unix millisecond of the last one, and the bytes written since.
+    private var step = (count: 0, at: 0 as UInt64, bytes: 0)
+    private var round = (at: 0 as UInt64, bytes: 0)
+    /// The versions of some recent writes, oldest first, and the bytes written since the last.
+    private var marks = (versions: SIMD4<UInt64>.zero, bytes: 0)
 
-    // `observe` sets the following properties.
-    private var meanBytes = 1
-    private var sharePerByte = 0.0
-
-    init(promotionHits: UInt8 = 1, protectsUnread: Bool = true) {
-        (self.promotionHits, self.protectsUnread) = (promotionHits, protectsUnread)
+    /// - Parameter weighsLosses: false with a disk tier, where an item that leaves memory is not lost.
+    init(weighsLosses: Bool = true) {
+        table = WorthTable(lossWeight: weighsLosses ? Self.lossWeight : 1)
+        table.reset(0..<ItemKind.perFamily, turnover: turnover)
     }
 
-    /// Takes note of what is in memory. `small` and `main` are the sizes of the pools, in any one unit.
-    mutating func observe(itemCount: Int, itemBytes: Int, small: Int, main: Int) {
-        shares.small = main == 0 ? 1 : Double(small) / Double(small + main)
-        (meanBytes, sharePerByte) = (max(1, itemBytes / max(1, itemCount)), 1 / Double(max(1, itemBytes)))
-        if hasEvicted { sample.fit(itemCount: itemCount, itemBytes: itemBytes) }
+    /// Takes note of the reservation's size when it is full, and of what it holds now.
+    mutating func fit(capacityBytes: Int, itemCount: Int, itemBytes: Int) {
+        self.capacityBytes = max(1, capacityBytes)
+        if itemCount > 0 { meanBytes = Float(itemBytes / itemCount + StubCounts.slotBytes) }
+        families.limit = min(KeyFamilies.countMax, 2 + capacityBytes / Self.bytesPerFamily)
+        sample.fit(itemCount: max(itemCount, capacityBytes / Int(meanBytes)), bytes: capacityBytes)
     }
 
-    /// After a restart the small pool keeps the share that it has, until events change it.
-    mutating func adoptObservedShare() { shares.adoptPresentShare() }
+    // MARK: Decisions
 
-    // MARK: The pool to clean
-
-    /// Whether the small pool has more than its least share. If not, the main pool is cleaned.
-    var smallHasSurplus: Bool { shares.small > PoolShares.limits.lowerBound }
-
-    /// Whether the main pool is cleaned although the small one has a surplus.
+    /// The binary logarithm of the expected hits per byte and millisecond. Of equal items, the older is worth less.
     ///
-    /// The ages are those of the pools' oldest entries, in any one unit. They keep a burst of writes from turning the main
-    /// pool over so fast that its items have no time to be read.
-    func growsSmall(smallAge: UInt64, mainAge: UInt64) -> Bool {
-        protectsUnread && shares.growsSmall(smallAge: Double(smallAge), mainAge: Double(mainAge))
+    /// It changes nothing, but the compiler would copy the policy to call a nonmutating method through a pointer.
+    @inline(__always)
+    mutating func worth(of item: ItemTraits) -> Float {
+        let (kind, idle) = (ItemKind.make(family: families.number(of: item), item), Float(item.idleMilliseconds))
+        let worth = table.worth(of: kind, milliseconds: idle, bytes: Float(item.bytes), meanBytes: meanBytes)
+        return worth - WorthTable.position(idle) / 256 + (item.version > marks.versions[0] ? Self.protection : 0)
     }
 
-    // MARK: Items
-
-    /// A random number on which all nodes agree.
+    /// Whether an item's use is its first in an epoch of about a tenth of a turnover. The hash staggers the epochs.
     @inline(__always)
-    static func draw(hash: UInt64, version: UInt64) -> UInt64 { KeyHash.mix(hash ^ version) }
-
-    @inline(__always)
-    func isRead(frequency: UInt8, isMain: Bool) -> Bool { frequency >= (isMain ? 1 : promotionHits) }
-
-    @inline(__always)
-    func isTiny(bytes: Int) -> Bool { protectsUnread && bytes &* Self.tinyFactor < meanBytes }
-
-    /// Whether an item at the end of its pool moves on to the main pool. Otherwise it leaves.
-    @inline(__always)
-    func keeps(frequency: UInt8, isMain: Bool, bytes: Int) -> Bool {
-        isRead(frequency: frequency, isMain: isMain) || (!isMain && isTiny(bytes: bytes))
+    func beginsEpoch(_ hash: UInt64, lastAccess: UInt32, now: Now) -> Bool {
+        let offset = UInt32(truncatingIfNeeded: hash)
+        return ((now.unixSeconds &+ offset) ^ (lastAccess &+ offset)) & Record.accessMask >= 1 &<< hintShift
     }
-
-    /// Counts an item that is kept, and returns its new frequency.
-    mutating func keep(frequency: UInt8, isMain: Bool, bytes: Int, draw: UInt64) -> UInt8 {
-        if isMain { return aged(frequency, bytes: bytes, draw: draw) }
-        // The item gets one more pass for each further `tinyFactor` by which it is smaller than the mean.
-        let ratio = protectsUnread ? meanBytes / (bytes * Self.tinyFactor * Self.tinyFactor) : 0
-        let passes: UInt8 = ratio >= Self.tinyFactor ? 2 : ratio >= 1 ? 1 : 0
-        guard frequency > 0 else { return passes }
-        shares.noteRead(size: Double(bytes) * sharePerByte)
-        // In a short queue, repeated reads are mostly one burst. In a long one they mark a hot item.
-        let isEnlarged = protectsUnread && shares.small >= Self.enlargedShare
-        return max(passes, isEnlarged ? aged(frequency, bytes: bytes, draw: draw) : 0)
-    }
-
-    /// A pass costs an item its size over the mean, randomly rounded, and at least 1.
-    func aged(_ frequency: UInt8, bytes: Int, draw: UInt64) -> UInt8 {
-        let cost = bytes <= meanBytes ? 1 : (bytes + Int(draw % UInt64(meanBytes))) / meanBytes
-        return UInt8(max(0, Int(frequency) - cost))
-    }
-
-    /// Whether an item whose key has a ghost enters the main pool.
-    func admits(bytes: Int, draw: UInt64) -> Bool { bytes <= meanBytes || Int(draw % UInt64(bytes)) < meanBytes }
 
     // MARK: Events
 
-    mutating func noteEviction(_ hash: UInt64, isMain: Bool, bytes: Int) {
-        guard protectsUnread else { return }
-        hasEvicted = true
-        let size = min(1, Double(bytes) * sharePerByte)
-        shares.noteEviction(isMain: isMain, size: size)
-        sample.noteEviction(hash, isMain: isMain, share: size)
-        while let loss = sample.nextLoss() { shares.noteLoss(loss, size: sample.keyShare) }
+    /// `note` is only for these keys.
+    @inline(__always)
+    func isSampled(_ hash: UInt64) -> Bool { sample.contains(hash) }
+
+    /// - Parameter item: the key's item after the event, if it is in memory.
+    @inline(never)
+    mutating func note(_ event: WaitSample.Event, _ hash: UInt64, leaving item: ItemTraits? = nil, now: Now) {
+        if step.at == 0 { start(now) }
+        let clock = UInt32(truncatingIfNeeded: now.unixMilliseconds)
+        sample.note(event, hash, now: clock, in: &table)
+        guard let item else { return }
+        if event == .write, let family = families.vote(for: item) {
+            table.reset((family * ItemKind.perFamily)..<((family + 1) * ItemKind.perFamily), turnover: turnover)
+        }
+        let end = item.expiry == 0 ? .max : max(UInt64(item.expiry) * 1000, now.unixMilliseconds)
+        let kind = ItemKind.make(family: families.number(of: item), item)
+        sample.watch(hash, kind: kind, lifetime: end - now.unixMilliseconds, now: clock, in: &table)
     }
 
-    /// Counts the write of a key that has no item.
+    /// Counts a write that has taken new memory. Returns whether `advance` is due.
     @inline(__always)
-    mutating func noteWrite(_ hash: UInt64) { sample.noteWrite(hash) }
+    mutating func noteAppend(bytes: Int, version: UInt64) -> Bool {
+        (step.bytes, marks.bytes) = (step.bytes &+ bytes, marks.bytes &+ bytes)
+        if marks.bytes &* Self.marksPerTurnover > capacityBytes {
+            marks = (SIMD4(marks.versions[1], marks.versions[2], marks.versions[3], max(marks.versions[3], version)), 0)
+        }
+        return step.bytes &* Self.stepsPerTurnover >= capacityBytes
+    }
 
-    /// Counts a request for a key that has no item. Returns whether it was the first for a sampled eviction.
-    ///
-    /// - Parameter isLoss: no refill can bring the content back, as for a counter.
-    @inline(__always)
-    mutating func noteMiss(_ hash: UInt64, isLoss: Bool = false) -> Bool {
-        guard sample.isSampled(hash), let miss = sample.noteMiss(hash, awaitsRefill: !isLoss) else { return false }
-        shares.noteMiss(miss, size: sample.keyShare)
-        if isLoss { shares.noteLoss(miss, size: sample.keyShare) }
+    /// Whether `advance` is due because writes have slowed down.
+    func isOverdue(_ now: Now) -> Bool {
+        step.at != 0 && Float(now.unixMilliseconds &- step.at) * Float(Self.stepsPerTurnover) > 4 * turnover
+    }
+
+    // MARK: Learning
+
+    private mutating func start(_ now: Now) {
+        (step.at, round.at) = (now.unixMilliseconds, now.unixMilliseconds)
+        sample.start(now: UInt32(truncatingIfNeeded: now.unixMilliseconds))
+    }
+
+    /// Does the steps of learning that are due. Returns whether a round has ended.
+    mutating func advance(now: Now) -> Bool {
+        if step.at == 0 { start(now) }
+        let (count, rounds) = (step.bytes * Self.stepsPerTurnover / capacityBytes, step.count / WaitSample.stripeCount)
+        for _ in 0..<min(max(1, count), WaitSample.stripeCount) {
+            let stripe = step.count % WaitSample.stripeCount
+            sample.sweep(stripe: stripe, now: UInt32(truncatingIfNeeded: now.unixMilliseconds), in: &table)
+            let fading = 1 / (Float(Self.roundsPerTurnover) * Self.memoryTurnovers)
+            for kind in stride(from: stripe, to: table.kindCount, by: WaitSample.stripeCount) {
+                table.update(UInt8(kind), fading: fading, turnover: turnover)
+            }
+            step.count += 1
+        }
+        (round.bytes, step.bytes, step.at) = (round.bytes + step.bytes, 0, now.unixMilliseconds)
+        guard step.count / WaitSample.stripeCount > rounds else { return false }
+        let elapsed = Float(max(now.unixMilliseconds, round.at + 1) - round.at)
+        let measured = min(elapsed * Float(capacityBytes) / Float(max(1, round.bytes)), 16 * turnover)
+        // A geometric mean follows a change of several magnitudes within a turnover.
+        turnover *= powf(measured / turnover, 1 / Float(min(rounds + 1, 4)))
+        turnover = min(max(turnover, Self.turnoverLimits.lowerBound), Self.turnoverLimits.upperBound)
+        hintShift = UInt32(min(Int(max(1, turnover / 8000).exponent), Self.hintShiftMax))
+        round = (now.unixMilliseconds, 0)
+        families.fadeCandidates()
         return true
     }
 }

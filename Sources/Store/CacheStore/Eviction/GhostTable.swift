@@ -1,9 +1,9 @@
 import ClusterCore
 
-/// Remembers recently evicted keys by 16 bits of their hash.
+/// Remembers the frequencies of keys whose items have recently gone, so that a refill continues them.
 ///
-/// Each set has seven fingerprints, of which a rotating index overwrites the oldest. A false match (one store in 9,400)
-/// admits an item to the main pool early, which only makes eviction slightly less accurate.
+/// A *ghost* is 14 bits of the hash and the frequency. Each set has seven, of which a rotating index overwrites the oldest.
+/// A false match (one refill in 2,300) only makes eviction slightly less accurate.
 struct GhostTable {
     private let words: UnsafeMutablePointer<UInt16>
     private let setCount: Int
@@ -14,53 +14,44 @@ struct GhostTable {
 
     /// `memory` holds `setCount` sets, zeroed.
     init(memory: UnsafeMutableRawPointer, setCount: Int) {
-        self.setCount = setCount
-        words = memory.bindMemory(to: UInt16.self, capacity: setCount * Self.setWords)
+        self.init(words: memory.bindMemory(to: UInt16.self, capacity: setCount * Self.setWords), setCount: setCount)
     }
+
+    private init(words: UnsafeMutablePointer<UInt16>, setCount: Int) { (self.words, self.setCount) = (words, setCount) }
 
     /// The set and the fingerprint come from hash bits that select neither the slice nor the bucket.
     @inline(__always)
     private func locate(_ hash: UInt64) -> (set: UnsafeMutablePointer<UInt16>, fingerprint: UInt16) {
         let mixed = hash &* 0x9e37_79b9_7f4a_7c15
         let index = ((mixed & 0xffff_ffff) &* UInt64(setCount)) &>> 32
-        let fingerprint = UInt16(truncatingIfNeeded: mixed &>> 32)
-        return (words + Int(index) * Self.setWords, fingerprint == 0 ? 1 : fingerprint)
+        return (words + Int(index) * Self.setWords, max(4, UInt16(truncatingIfNeeded: mixed &>> 32) & ~3))
     }
 
-    /// The line that `insert` and `remove` of a hash read.
-    func line(_ hash: UInt64) -> UnsafeRawPointer { UnsafeRawPointer(locate(hash).set) }
-
-    func insert(_ hash: UInt64) {
+    /// A frequency of 0 needs no ghost.
+    func insert(_ hash: UInt64, frequency: UInt8) {
+        guard frequency > 0 else { return }
         let (set, fingerprint) = locate(hash)
         let hand = Int(set[7])
-        set[hand] = fingerprint
+        set[hand] = fingerprint | UInt16(frequency)
         set[7] = hand == 6 ? 0 : UInt16(hand &+ 1)
     }
 
-    /// The same memory as a table that forgets a hash after about `count` further ones, or fewer.
-    func limited(to count: Int) -> GhostTable {
-        GhostTable(words: words, setCount: min(setCount, max(1, count / Self.setGhosts)))
-    }
-
-    /// A part of the memory as a table of its own, with at least one set.
-    func part(permille: Range<Int>) -> GhostTable {
-        let start = setCount * permille.lowerBound / Reservation.whole
-        let end = max(start + 1, setCount * permille.upperBound / Reservation.whole)
-        return GhostTable(words: words + start * Self.setWords, setCount: end - start)
-    }
-
-    func removeAll() { words.update(repeating: 0, count: setCount * Self.setWords) }
-
-    private init(words: UnsafeMutablePointer<UInt16>, setCount: Int) { (self.words, self.setCount) = (words, setCount) }
-
-    /// Forgets a hash, and returns whether it had a ghost.
+    /// Forgets a hash, and returns its frequency; 0 if it had no ghost.
     @inline(__always)
-    func remove(_ hash: UInt64) -> Bool {
+    func remove(_ hash: UInt64) -> UInt8 {
         let (set, fingerprint) = locate(hash)
-        for index in 0..<Self.setGhosts where set[index] == fingerprint {
-            set[index] = 0
-            return true
+        for index in 0..<Self.setGhosts where set[index] & ~3 == fingerprint {
+            return UInt8(exchange(&set[index], with: 0) & 3)
         }
+        return 0
+    }
+
+    /// Returns whether an item on disk was read shortly before: within as many disk hits as a quarter of the items in memory.
+    func noteDiskHit(_ hash: UInt64, itemsInMemory: Int) -> Bool {
+        let sets = StoreLayout.powerOfTwo(notAbove: itemsInMemory / 4 / Self.setGhosts)
+        let recent = GhostTable(words: words, setCount: min(setCount, sets))
+        if recent.remove(~hash) > 0 { return true }
+        recent.insert(~hash, frequency: 1)
         return false
     }
 }

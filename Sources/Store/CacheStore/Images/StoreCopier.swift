@@ -245,12 +245,12 @@ extension Shard {
             metaFlags: record.metaFlags,
             isFetched: record.isFetched,
             pool: pool,
+            // The frequency was in the old index.
+            frequency: record.isFetched ? 1 : 0,
             wasCompressed: record.isCompressed,
             isUniqueDerived: record.isUniqueDerived
         )
         guard write(content, over: nil, now: now), let slot = items.locate(hash, record.key) else { return }
         items.record(slot.pointee).noteAccess(record.lastAccess, isRead: false)
-        // The frequency was in the old index.
-        if record.isFetched { raiseFrequency(slot, hash) }
     }
 }

@@ -35,6 +35,16 @@ enum Slot {
     }
 
     @inline(__always)
+    static func raiseFrequency(_ slot: SlotPointer, to wanted: UInt8) {
+        let (old, new) = (frequency(slot.pointee), min(wanted, frequencyMax))
+        if new > old { slot.pointee &+= UInt64(new &- old) &<< frequencyShift }
+    }
+
+    static func lowerFrequency(_ slot: SlotPointer) {
+        if frequency(slot.pointee) > 0 { slot.pointee &-= 1 &<< frequencyShift }
+    }
+
+    @inline(__always)
     static func isMain(_ slot: UInt64) -> Bool { slot & kindMask == Kind.main.rawValue &<< kindShift }
 
     @inline(__always)

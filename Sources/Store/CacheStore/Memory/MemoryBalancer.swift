@@ -1,4 +1,5 @@
 public import ClusterCore
+import Glibc
 
 /// What the balancer knows of a shard.
 struct MemoryReport {
@@ -13,19 +14,33 @@ struct MemoryReport {
     /// The segments that hold stubs and their slots, which eviction does not free.
     var pinnedCount = 0
     var gapBytes: Int
-    /// How long ago the items that it would evict next were queued; nil if it has none.
-    var ageMilliseconds: UInt64?
     var demand: Demand?
 }
 
-/// Moves memory between the shards of a full store, so that all evict their items at about the same age.
+/// What a shard's memory is worth to it.
+struct MemoryPressure {
+    /// A shard gains memory only from one that differs by more than this factor.
+    private static let tolerance: Float = 8 / 7
+
+    /// See `VictimSurvey.price` and `EvictionPolicy.turnover`.
+    var price: Float
+    var turnover: Float
+
+    /// The highest price at which another shard evicts for this one.
+    var offer: Float { price - log2f(Self.tolerance) }
+
+    /// Each shard learns by itself, so prices differ by chance. The turnovers keep that from starving a shard.
+    func exceeds(_ other: MemoryPressure) -> Bool { offer > other.price && turnover * Self.tolerance < other.turnover }
+}
+
+/// Moves memory between the shards of a full store, so that all evict at about the same price.
 ///
 /// While the pool has blocks, each shard takes what it needs, and there is nothing to do. Once it is empty, each shard
-/// cleans its own segments. That stays fair until slices come or go. A shard whose items then leave too young gets blocks
-/// that the balancer frees in the shards with the oldest items, or with gaps to compact.
+/// cleans its own segments. That stays fair until slices come or go. A shard whose price is then too high gets blocks
+/// that the balancer frees in the shards with the lowest price, or with gaps to compact.
 public struct MemoryBalancer {
-    /// A shard is favored if its items are younger than the oldest ones by one part in this many.
-    static let toleranceShare: UInt64 = 8
+    /// In one round, a shard evicts at most one part in this many of its segments for others.
+    private static let evictedShare = 8
     /// At most one part in this many of the blocks is freed ahead of the demand: by compaction, and by eviction. The latter
     /// is less than the pool's scarce part, so nothing is evicted while the pool has plenty.
     private static let compactedAheadShare = 16
@@ -44,23 +59,29 @@ public struct MemoryBalancer {
     /// - Parameter withShard: runs a step on the shard of a number, under its lock.
     public func balance(now: Now, withShard: (Int, (inout Shard) -> Void) -> Void) -> Bool {
         var reports: [MemoryReport] = []
-        for shard in 0..<pool.layout.shardCount { withShard(shard) { reports.append($0.reportMemory(now: now)) } }
+        for shard in 0..<pool.layout.shardCount { withShard(shard) { reports.append($0.reportMemory()) } }
         let donors = reports.indices.filter { surplus(reports[$0]) > 0 }
-        let oldest = donors.compactMap { reports[$0].ageMilliseconds }.max() ?? 0
-        let youngBelow = oldest - oldest / Self.toleranceShare
-        let isYoung = reports.map { ($0.ageMilliseconds ?? 0) < youngBelow }
         let wanted = demand(reports, share: Self.compactedAheadShare) { _ in true }
-        let favored = demand(reports, share: Self.evictedAheadShare) { isYoung[$0] }
-        var spare = pool.setAside(favored, for: isYoung)
+        var pressures = [MemoryPressure?](repeating: nil, count: reports.count)
+        for shard in reports.indices where wanted > 0 || pool.isOverdrawn {
+            withShard(shard) { pressures[shard] = $0.memoryPressure(now: now) }
+        }
+        func gives(_ donor: Int, to shard: Int) -> Bool {
+            guard let low = pressures[donor], reports[shard].demand != nil else { return false }
+            return pressures[shard]?.exceeds(low) ?? true
+        }
+        let isFavored = reports.indices.map { shard in donors.contains { gives($0, to: shard) } }
+        let favored = demand(reports, share: Self.evictedAheadShare) { isFavored[$0] }
+        var spare = pool.setAside(favored, for: isFavored)
         var (steps, hasWorked) = (Self.stepsMax, false)
         let isResync = reports.contains { $0.demand?.isResync == true }
 
-        func reclaim(upTo target: Int, from shard: Int, atMost limit: Int, evictsUntil: UInt64?) {
+        func reclaim(upTo target: Int, from shard: Int, atMost limit: Int, priceMax: Float?) {
             var left = min(target - spare, limit, surplus(reports[shard]))
             while left > 0, steps > 0 {
                 var freed: Int?
                 withShard(shard) {
-                    freed = $0.surrender(left, evictsUntil: evictsUntil, prefersCompaction: isResync, now: now)
+                    freed = $0.surrender(left, priceMax: priceMax, prefersCompaction: isResync, now: now)
                 }
                 guard let freed else { return }
                 (left, spare, steps, hasWorked) = (left - freed, spare + freed, steps - 1, true)
@@ -72,16 +93,17 @@ public struct MemoryBalancer {
             for shard in donors.sorted(by: { (reports[$0].gapBytes, $0) > (reports[$1].gapBytes, $1) }) {
                 let gaps = reports[shard].gapBytes / pool.layout.segmentBytes
                 let excess = gaps - reports[shard].segmentCount * gapPercent / 100
-                reclaim(upTo: wanted, from: shard, atMost: excess, evictsUntil: nil)
+                reclaim(upTo: wanted, from: shard, atMost: excess, priceMax: nil)
             }
         }
         if spare < favored {
-            // If the clock has gone back, all segments seem to be from the future.
-            let until = oldest == 0 ? .max : now.unixMilliseconds - youngBelow
-            let ranks = reports.enumerated().map { ($1.ageMilliseconds ?? 0, $1.segmentCount, $0) }
-            for shard in donors.sorted(by: { ranks[$0] > ranks[$1] }) where !isYoung[shard] {
-                let limit = 1 + reports[shard].segmentCount / Int(Self.toleranceShare)
-                reclaim(upTo: favored, from: shard, atMost: limit, evictsUntil: until)
+            let ranks = reports.indices.map { (pressures[$0]?.price ?? .infinity, -reports[$0].segmentCount, $0) }
+            for shard in donors.sorted(by: { ranks[$0] < ranks[$1] }) where !isFavored[shard] {
+                let offers = reports.indices.filter { gives(shard, to: $0) }.map { pressures[$0]?.offer ?? .infinity }
+                // After the memory was reduced, no price is too high.
+                guard let priceMax = spare < 0 ? .infinity : offers.max() else { continue }
+                let limit = 1 + reports[shard].segmentCount / Self.evictedShare
+                reclaim(upTo: favored, from: shard, atMost: limit, priceMax: priceMax)
             }
         }
         for shard in reports.indices {
@@ -108,21 +130,24 @@ public struct MemoryBalancer {
 
 extension Shard {
     /// Also returns the free segments that the shard does not need.
-    mutating func reportMemory(now: Now) -> MemoryReport {
+    mutating func reportMemory() -> MemoryReport {
         if items.counters.evictions > 0 || items.counters.demotions > 0 { cleaner.account.pool.settle() }
-        return cleaner.report(&items, now: now)
+        return cleaner.report(&items)
     }
+
+    /// Nil if the shard has no items in memory.
+    func memoryPressure(now: Now) -> MemoryPressure? { cleaner.pressure(items, now: now) }
 
     /// Takes one step towards returning `count` segments to the pool.
     ///
     /// - Returns: see `Cleaner.surrender`.
-    mutating func surrender(_ count: Int, evictsUntil: UInt64?, prefersCompaction: Bool, now: Now) -> Int? {
+    mutating func surrender(_ count: Int, priceMax: Float?, prefersCompaction: Bool, now: Now) -> Int? {
         // Items that the disk cannot take now would be evicted.
         if let disk = items.disk, disk.pressure(now: now.instant) != .none { return nil }
         releaseLimbo()
         let before = exchange(&cleaner.prefersCompaction, with: prefersCompaction)
         defer { cleaner.prefersCompaction = before }
-        return cleaner.surrender(count, evictsUntil: evictsUntil, limit: MemoryBalancer.stepRecords, &items, now: now)
+        return cleaner.surrender(count, priceMax: priceMax, limit: MemoryBalancer.stepRecords, &items, now: now)
     }
 
     mutating func relocate(bytes: Int) -> Bool { cleaner.account.relocate(bytes: bytes, &items) }

@@ -234,6 +234,9 @@ public final class SegmentPool: @unchecked Sendable {
         }
     }
 
+    /// Whether more blocks are lent than the capacity allows.
+    var isOverdrawn: Bool { locked { spare < 0 } }
+
     /// Whether lent blocks lie beyond the capacity, and there is room for them within it.
     var wantsRelocation: Bool { locked { outsideCount > 0 && spare >= 0 } }
 

@@ -6,9 +6,9 @@ struct SegmentRow {
     /// Images store the raw value.
     enum Role: UInt8 {
         case free
-        /// The small pool: items that have not been read since they were stored.
+        /// The small pool: new items.
         case small
-        /// The main pool: items that were read.
+        /// The main pool: items that the cleaner has kept.
         case main
         case tombstones
         /// Extents of the index.
@@ -32,7 +32,8 @@ struct SegmentRow {
     var next = SegmentTable.none
     var previous = SegmentTable.none
     /// The first free extent of an index segment, counted from its start; `none` at the end. Of a segment of stubs,
-    /// the bytes that the `StubSweep` has passed; `none` before it has begun.
+    /// the bytes that the `StubSweep` has passed; `none` before it has begun. Of a segment of items, the offset at
+    /// which the `VictimSurvey` continues.
     var freeExtent = SegmentTable.none
     var role = Role.free
     /// Records are still appended to it.
@@ -397,15 +398,6 @@ struct SegmentTable {
 
     // MARK: Candidates for cleaning
 
-    /// The milliseconds since the oldest segment of each pool was opened; nil for an empty pool.
-    func ages(of reservation: Int, _ now: Now) -> (small: UInt64?, main: UInt64?) {
-        func age(_ list: SegmentList) -> UInt64? {
-            guard list.count > 0 else { return nil }
-            return now.unixMilliseconds - min(now.unixMilliseconds, rows[Int(list.oldest)].openedAt)
-        }
-        return (age(pools[reservation].small), age(pools[reservation].main))
-    }
-
     @inline(__always)
     func mayHaveExpired(_ now: Now) -> Bool { now.unixSeconds >= earliestExpiry }
 
@@ -458,6 +450,7 @@ struct SegmentTable {
         for used in image {
             link(used.number, used.row)
             place(used.number, in: used.row.block)
+            if used.row.role == .small || used.row.role == .main { rows[Int(used.number)].freeExtent = Self.none }
             if used.row.holdsItems { gapBytes += Int(used.row.used - used.row.live) }
         }
         for segment in (0..<rowCount).reversed() where rows[segment].block == Self.none {

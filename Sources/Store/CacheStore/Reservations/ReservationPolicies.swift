@@ -1,41 +1,98 @@
+import ClusterCore
+
 /// The state of eviction, once for each reservation, so that the load of one teaches another nothing.
 struct ReservationPolicies: ~Copyable {
-    struct Part {
-        var policy: EvictionPolicy
-        var ghosts: Ghosts
-    }
+    /// The share of the bytes that is worth less than the price. A lower one keeps better items, and moves more bytes. So it
+    /// follows the bytes that a shard writes in a millisecond.
+    private static let shareLimits: ClosedRange<Float> = 0.1...0.2
+    private static let bytesPerShare: Float = 20_000
 
-    private let initial: EvictionPolicy
-    private let ghosts: GhostTable
-    private var parts: UnsafeMutablePointer<Part>
+    private let weighsLosses: Bool
+    private var policies = UnsafeMutablePointer<EvictionPolicy>.allocate(capacity: 0)
+    private let surveys = UnsafeMutablePointer<VictimSurvey>.allocate(capacity: ReservationMap.countMax)
+    private let probes = UnsafeMutableBufferPointer<VictimSurvey.Probe>.allocate(capacity: VictimSurvey.probeCount)
     private(set) var count = 0
 
-    /// - Parameter ghosts: the shard's whole table, which is divided by the shares.
-    init(_ initial: EvictionPolicy, ghosts: GhostTable, map: ReservationMap) {
-        (self.initial, self.ghosts, parts) = (initial, ghosts, .allocate(capacity: 0))
-        divide(by: map, continuing: Array(repeating: nil, count: map.count))
+    init(weighsLosses: Bool, map: ReservationMap) {
+        self.weighsLosses = weighsLosses
+        divide(continuing: Array(repeating: nil, count: map.count))
     }
 
-    deinit { parts.deinitialize(count: count).deallocate() }
-
-    subscript(reservation: Int) -> Part {
-        @inline(__always) unsafeAddress { UnsafePointer(parts + reservation) }
-        @inline(__always) unsafeMutableAddress { parts + reservation }
+    deinit {
+        policies.deinitialize(count: count).deallocate()
+        surveys.deinitialize(count: count).deallocate()
+        probes.deallocate()
     }
 
-    func forgetGhosts() { ghosts.removeAll() }
+    subscript(reservation: Int) -> EvictionPolicy {
+        @inline(__always) unsafeAddress { UnsafePointer(policies + reservation) }
+        @inline(__always) nonmutating unsafeMutableAddress { policies + reservation }
+    }
 
-    /// - Parameter numbers: for each reservation of the map, its number until now. It keeps its policy.
-    mutating func divide(by map: ReservationMap, continuing numbers: [Int?]) {
-        let new = UnsafeMutablePointer<Part>.allocate(capacity: map.count)
-        var start = 0
+    /// - Parameter numbers: for each reservation of a new map, its number until now. It keeps its policy.
+    mutating func divide(continuing numbers: [Int?]) {
+        let new = UnsafeMutablePointer<EvictionPolicy>.allocate(capacity: numbers.count)
         for (number, old) in numbers.enumerated() {
-            let share = start..<(start + map.permille(of: number))
-            let policy = old.map { parts[$0].policy } ?? initial
-            (new + number).initialize(to: Part(policy: policy, ghosts: Ghosts(ghosts.part(permille: share))))
-            start = share.upperBound
+            (new + number).initialize(to: old.map { policies[$0] } ?? EvictionPolicy(weighsLosses: weighsLosses))
         }
-        parts.deinitialize(count: count).deallocate()
-        (parts, count) = (new, map.count)
+        policies.deinitialize(count: count).deallocate()
+        surveys.deinitialize(count: count)
+        surveys.initialize(repeating: VictimSurvey(), count: numbers.count)
+        (policies, count) = (new, numbers.count)
+    }
+
+    /// - Parameter keptBytesBelow: values below this length are to leave last.
+    @inline(__always)
+    func worth(of head: Record, slot: UInt64, in number: Int, keptBytesBelow: Int = 0, now: Now) -> Float {
+        let isKept = !head.isChunked && head.valueBytes < keptBytesBelow
+        return policies[number].worth(of: ItemTraits(head, slot: slot, now: now))
+            + (isKept ? 2 * EvictionPolicy.protection : 0)
+    }
+
+    /// The segment from which a reservation evicts next, the share of it that this frees, and the price. Nil if it has none.
+    func chooseVictim(
+        in number: Int,
+        keptBytesBelow: Int,
+        _ items: borrowing ItemTable,
+        now: Now
+    ) -> (segment: UInt32, yield: Float, price: Float)? {
+        for isRetry in 0..<2 {
+            if isRetry == 1 || surveys[number].isUsedUp { survey(number, keptBytesBelow, items, now) }
+            let found = surveys[number].take(items, reservation: number, probes: probes) {
+                appraise($0, $1, number, keptBytesBelow, items, now)
+            }
+            if let found { return (found.segment, found.yield, surveys[number].price) }
+        }
+        return nil
+    }
+
+    /// A reservation's price, which is at most a second or a 32nd of a turnover old.
+    func price(of number: Int, keptBytesBelow: Int = 0, _ items: borrowing ItemTable, now: Now) -> Float {
+        let age = Float(now.unixMilliseconds &- surveys[number].takenAt)
+        if age > min(1000, policies[number].turnover / 32) { survey(number, keptBytesBelow, items, now) }
+        return surveys[number].price
+    }
+
+    private func survey(_ number: Int, _ keptBytesBelow: Int, _ items: borrowing ItemTable, _ now: Now) {
+        let rate = Float(policies[number].capacityBytes) / policies[number].turnover
+        let share = min(max(rate / Self.bytesPerShare, Self.shareLimits.lowerBound), Self.shareLimits.upperBound)
+        surveys[number].renew(items, reservation: number, share: share, probes: probes, now: now) {
+            appraise($0, $1, number, keptBytesBelow, items, now)
+        }
+    }
+
+    /// See `VictimSurvey.Appraisal`.
+    private func appraise(
+        _ location: UInt64,
+        _ hash: UInt64,
+        _ number: Int,
+        _ keptBytesBelow: Int,
+        _ items: borrowing ItemTable,
+        _ now: Now
+    ) -> Float? {
+        let slot = items.slot(ofRecord: location, hash).pointee
+        let head = items.record(slot)
+        guard !items.isDead(head, hash, now), items.reservation(of: head) == number else { return nil }
+        return worth(of: head, slot: slot, in: number, keptBytesBelow: keptBytesBelow, now: now)
     }
 }

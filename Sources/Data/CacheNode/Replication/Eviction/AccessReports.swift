@@ -8,8 +8,8 @@ import PeerProtocol
 // start with a cold cache. Repeating reads at the replicas would double the cost of every get, and a list of hot keys
 // sent at the failover would arrive after the evictions.
 //
-// Approach. The store records an item's hash whenever a read raises its frequency. That has two bits, so only some
-// reads change it. The timer tick sends the hashes to the slice's replicas, which raise the frequency too. Nothing
+// Approach. The store records an item's hash for its first three reads, and then about ten times in a turnover of the
+// memory. The timer tick sends the hashes to the slice's replicas, which count each as a read. Nothing
 // waits for a hint: a lost, late, duplicate or misdirected one affects what a replica evicts, never which value it
 // returns.
 
@@ -97,6 +97,7 @@ struct AccessReports: ~Copyable {
             core.states.prefetchSource(core.local(ofKey: accesses[index]))
         }
         for index in range { core.store.prefetchIndex(hash: accesses[index]) }
+        for index in range { core.store.prefetchItem(hash: accesses[index]) }
         for index in range {
             let hash = accesses[index]
             let local = core.local(ofKey: hash)
@@ -106,7 +107,7 @@ struct AccessReports: ~Copyable {
             let isPrimary = core.states.source(local) == peer
             if isPrimary || isReplica {
                 core.counters.accessesReceived += 1
-                core.store.noteAccess(hash: hash, readAt: isPrimary ? nil : now)
+                core.store.noteAccess(hash: hash, isPrimary: !isPrimary, now: now)
             } else {
                 core.counters.accessesIgnored += 1
             }

@@ -96,6 +96,7 @@ extension KeyEvent {
     fileprivate init(_ kind: Kind, _ item: ItemView, in reservation: Int, _ now: Now) {
         self.init(kind, id: Self.id(hash: item.hash, tenant: item.tenant), reservation: reservation)
         bytes = UInt32(clamping: item.key.count + item.value.count + StoreCapacity.itemOverheadBytes)
+        prefix = MiniatureCache.prefix(of: item.key)
         // A version begins with the time of its write, which gives the item's TTL.
         let age = kind == .hit ? (now.unixMilliseconds - min(now.unixMilliseconds, item.version >> 16)) / 1000 : 0
         expiry = item.expiry == 0 ? 0 : UInt32(clamping: UInt64(item.expiry) + age)

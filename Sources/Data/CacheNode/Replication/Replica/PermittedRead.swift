@@ -26,7 +26,13 @@ enum PermittedRead {
             core.store.row(read.slice).pointee.flushAt == 0
         else { return .elsewhere }
         let leavesNoTrace = read.options.contains(.leavesNoTrace)
-        var found = core.store.look(hash: read.hash, key: read.key, leavesNoTrace: leavesNoTrace, now: now)
+        var found = core.store.look(
+            hash: read.hash,
+            key: read.key,
+            leavesNoTrace: leavesNoTrace,
+            isPrimary: false,
+            now: now
+        )
         if found == nil, core.hasDisk {
             switch ShardFeatures.findOnDisk(read, &core, turn) {
             case .hit(let item): found = item
@@ -39,7 +45,6 @@ enum PermittedRead {
                 || !core.configuration.rules.replicasReadSettled
         else { return .elsewhere }
         core.counters.replicaReads += 1
-        if !leavesNoTrace { core.store.reportRead(of: item, now: now) }
         // Only the primary can name the client that recomputes a value.
         guard read.verb == .get || item.metaFlags.isDisjoint(with: [.stale, .won]) else { return .elsewhere }
         return .hit(item)

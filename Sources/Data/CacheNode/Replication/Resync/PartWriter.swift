@@ -70,7 +70,10 @@ struct PartWriter {
             let same = known.prefix { $0.hash == item.hash }
             known = known.dropFirst(same.count)
             if same.count == 1, same.first?.version == item.version, !item.isTombstone {
-                reads += repeatElement(item.hash, count: Int(item.frequency))
+                // A frequency of 1 may stand for the miss before a refill, and a hint would mark the item as read.
+                if item.isFetched || item.isOnDisk || item.frequency > 1 {
+                    reads += repeatElement(item.hash, count: Int(item.frequency))
+                }
                 return true
             }
             guard let bytes = send(item) else {

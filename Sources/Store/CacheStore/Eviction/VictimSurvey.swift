@@ -1,0 +1,153 @@
+import ClusterCore
+import Glibc
+
+/// Sets the price of a reservation's memory, and finds the segments in which the most bytes are worth less.
+///
+/// It appraises a few records in each of some segments, which are spread evenly over the ages. One survey serves for several
+/// victims.
+struct VictimSurvey {
+    /// A record that stands for a part of a segment.
+    struct Probe {
+        fileprivate var location: UInt64
+        fileprivate var hash: UInt64
+        fileprivate var candidate: Int
+        fileprivate var bytes: Float
+        fileprivate var worth: Float = 0
+    }
+
+    /// The worth of the live record at a location, with the hash of its key; nil if it needs no room in the reservation.
+    typealias Appraisal = (_ location: UInt64, _ hash: UInt64) -> Float?
+
+    private static let segmentCount = 32
+    private static let recordCount = 8
+    static let probeCount = segmentCount * recordCount
+    /// One in this many of the surveyed segments is cleaned.
+    private static let choice = 4
+    /// The oldest segment of new items may serve this many times as often.
+    private static let oldestUses = 4
+
+    private let inPlace = InPlace()
+    /// Items of this worth or less leave.
+    private(set) var price = Float.infinity
+    /// The Unix millisecond of the survey.
+    private(set) var takenAt: UInt64 = 0
+    private var candidates = SIMD32<UInt32>.zero
+    /// The share of each candidate that cleaning would free; negative once it is taken.
+    private var yields = SIMD32<Float>(repeating: -1)
+    private var usesLeft = 0
+    private var random = Xoshiro256(seed: 1)
+
+    var isUsedUp: Bool { usesLeft <= 0 }
+
+    /// - Parameter share: of the bytes, gaps included, that are to lie below the price.
+    mutating func renew(
+        _ items: borrowing ItemTable,
+        reservation: Int,
+        share: Float,
+        probes: UnsafeMutableBufferPointer<Probe>,
+        now: Now,
+        _ appraise: Appraisal
+    ) {
+        let (pools, rows) = (items.segments.pools(of: reservation), items.segments.rows)
+        let total = pools.small.count + pools.main.count
+        var (due, count, probeCount, usedBytes) = (Int(random.next() % UInt64(max(1, total))), 0, 0, 0 as Float)
+        for pool in 0..<2 {
+            var segment = pool == 0 ? pools.small.oldest : pools.main.oldest
+            while segment != SegmentTable.none {
+                due += min(total, Self.segmentCount)
+                if due >= total {
+                    probeCount += Self.gather(segment, as: count, items, into: .init(rebasing: probes[probeCount...]))
+                    (candidates[count], usedBytes) = (segment, usedBytes + Float(rows[Int(segment)].used))
+                    (due, count) = (due - total, count + 1)
+                }
+                segment = rows[Int(segment)].next
+            }
+        }
+        var live = probes[..<probeCount]
+        for index in live.indices { live[index].worth = appraise(live[index].location, live[index].hash) ?? -.infinity }
+        live = live[..<live.partition { $0.worth == -.infinity }]
+        let liveBytes = live.reduce(0) { $0 + $1.bytes }
+        price = Self.worth(atBytes: share * usedBytes - (usedBytes - liveBytes), in: .init(rebasing: live))
+        yields = SIMD32(repeating: -1)
+        for index in 0..<count { yields[index] = 1 }
+        for probe in live {
+            yields[probe.candidate] -=
+                cost(probe.worth) * probe.bytes / Float(rows[Int(candidates[probe.candidate])].used)
+        }
+        (usesLeft, takenAt) = (Self.oldestUses * max(1, count / Self.choice), now.unixMilliseconds)
+    }
+
+    /// The best surveyed segment that is left, or the oldest one of new items if that is better. Nil if there is neither.
+    mutating func take(
+        _ items: borrowing ItemTable,
+        reservation: Int,
+        probes: UnsafeMutableBufferPointer<Probe>,
+        _ appraise: Appraisal
+    ) -> (segment: UInt32, yield: Float)? {
+        let (oldest, rows) = (items.segments.pools(of: reservation).small.oldest, items.segments.rows)
+        var best: Int?
+        for index in yields.indices where yields[index] > best.map({ yields[$0] }) ?? -0.5 {
+            // The segment may have been freed since the survey.
+            let row = rows[Int(candidates[index])]
+            if row.role == .small || row.role == .main, row.reservation == reservation { best = index }
+        }
+        var found = best.map { (segment: candidates[$0], yield: yields[$0]) }
+        if oldest != SegmentTable.none {
+            let kept = probes[..<Self.gather(oldest, as: 0, items, into: probes)].reduce(0) { sum, probe in
+                sum + cost(appraise(probe.location, probe.hash) ?? -.infinity) * probe.bytes
+            }
+            let yield = 1 - kept / Float(max(1, rows[Int(oldest)].used))
+            if yield >= found?.yield ?? -1 { found = (oldest, yield) }
+        }
+        usesLeft -= found?.segment == oldest ? 1 : Self.oldestUses
+        if let found { yields.replace(with: -1, where: candidates .== found.segment) }
+        return found
+    }
+
+    /// What a byte takes from a segment's yield. One that leaves takes a little too, so that the least worthy go first.
+    private func cost(_ worth: Float) -> Float { worth > price ? 1 : worth < price ? exp2f(worth - price) / 8 : 1 / 8 }
+
+    /// Fills probes with a segment's next live records, which together stand for its live bytes. Returns their number.
+    private static func gather(
+        _ segment: UInt32,
+        as candidate: Int,
+        _ items: borrowing ItemTable,
+        into probes: UnsafeMutableBufferPointer<Probe>
+    ) -> Int {
+        let row = items.segments.rows + Int(segment)
+        let used = Int(row.pointee.used)
+        var (offset, passed) = (row.pointee.freeExtent < used ? Int(row.pointee.freeExtent) : 0, 0)
+        var (count, bytes) = (0, 0)
+        while count < recordCount, passed < used {
+            let location = items.segments.location(segment: segment, offset: offset)
+            let record = items.segments.record(location)
+            let size = record.byteCount
+            (offset, passed) = (offset + size < used ? offset + size : 0, passed + size)
+            guard record.kind != .filler else { continue }
+            let hash = items.hash(ofRecord: record)
+            items.index.prefetch(hash)
+            probes[count] = Probe(location: location, hash: hash, candidate: candidate, bytes: Float(size))
+            (count, bytes) = (count + 1, bytes + size)
+        }
+        row.pointee.freeExtent = UInt32(offset)
+        for index in 0..<count { probes[index].bytes *= Float(row.pointee.live) / Float(bytes) }
+        return count
+    }
+
+    /// The worth up to which the probes have so many bytes, by quickselect. For no bytes, it is a little below all of them.
+    private static func worth(atBytes bytes: Float, in probes: UnsafeMutableBufferPointer<Probe>) -> Float {
+        guard bytes > 0 else { return (probes.lazy.map(\.worth).min() ?? -2 * EvictionPolicy.protection) - 1 }
+        var (rest, left, pivot) = (probes[...], bytes, Float.infinity)
+        while !rest.isEmpty {
+            pivot = rest[rest.startIndex + rest.count / 2].worth
+            let equal = rest.partition { $0.worth >= pivot }
+            let above = rest[equal...].partition { $0.worth > pivot }
+            let (less, same) = (
+                rest[..<equal].reduce(0) { $0 + $1.bytes }, rest[equal..<above].reduce(0) { $0 + $1.bytes }
+            )
+            if left > less, left <= less + same { break }
+            (rest, left) = left <= less ? (rest[..<equal], left) : (rest[above...], left - less - same)
+        }
+        return pivot
+    }
+}
