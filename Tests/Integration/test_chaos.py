@@ -77,6 +77,14 @@ class EvictionCheckerTest(unittest.TestCase):
         self.read(None)
         self.assert_misses({Miss.LOST: 1})
 
+    def test_a_miss_that_the_cache_explains_as_an_eviction_is_no_loss(self) -> None:
+        self.checker = EvictionChecker(["k"], lambda: self.now, was_evicted=lambda key: key == "k")
+        self.read(self.set())
+        self.read(None)
+        self.read(None)
+        self.assert_misses({Miss.EVICTED: 1})
+        self.assertEqual(self.checker.losses(), [])
+
     def test_a_loss_is_described_until_the_value_returns(self) -> None:
         value = self.set()
         self.read(value)

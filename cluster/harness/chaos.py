@@ -59,7 +59,7 @@ class Run:
 
     def __init__(self, target: Target, generator: Generator, record: Record, application: Application | None):
         self._target, self._generator, self._record = target, generator, record
-        self._checker = EvictionChecker(chaos_load.KEYS)
+        self._checker = EvictionChecker(chaos_load.KEYS, was_evicted=target.was_evicted)
         self._histories = HistoryChecker()
         self._memory = MemoryWatch(target.process_ids)
         self._application = application

@@ -2,8 +2,8 @@
 
 Stale and wrong values are judged as `Checker` does. The first miss of an acknowledged value counts as:
 
-- *lost*, if a read returned that same value within the last `RECENT_SECONDS`. The load needs at least a minute to
-  write as much as a node holds, so neither LRU nor S3-FIFO has a reason to evict such an item;
+- *lost*, if a read returned that same value within the last `RECENT_SECONDS`, and the cache does not explain the
+  miss as an eviction. Few such items are evicted, so asking costs little;
 - *evicted* otherwise. A lost item that nobody had read lately is counted here too.
 
 It counts as a *false miss* instead if a later read returns the value after all. A miss behind a partition counts as
@@ -50,8 +50,14 @@ class _History:
 
 
 class EvictionChecker(Checker):
-    def __init__(self, keys: list[str], clock: Callable[[], float] = time.monotonic):
+    def __init__(
+        self,
+        keys: list[str],
+        clock: Callable[[], float] = time.monotonic,
+        was_evicted: Callable[[str], bool] = lambda _: False,
+    ):
         super().__init__(keys)
+        self._was_evicted = was_evicted
         self.reads = self.hits = self.acknowledgements = 0
         self.misses: collections.Counter[Miss] = collections.Counter()
         # The node that is cut off from the others, until it has recovered.
@@ -79,6 +85,7 @@ class EvictionChecker(Checker):
         assert isinstance(before, _Read), "it must come from before_read"
         verdict = Verdict.MISS if data is None else super().read(key, before, data, where)
         is_certain = not before.deleted and not before.uncertain and self.records[key].issued == before.number
+        is_suspect = False
         with self._counting:
             self.reads += 1
             self.hits += verdict is Verdict.HIT
@@ -90,16 +97,26 @@ class EvictionChecker(Checker):
             if history.number == before.number and verdict is Verdict.HIT:
                 self._hit(history, before.began)
             elif history.number == before.number and verdict is Verdict.MISS:
+                is_new = history.miss is None
                 self._miss(key, history, before, where)
+                is_suspect = is_new and history.miss is Miss.LOST
+        # Outside the lock, because it waits for a server.
+        if is_suspect and self._was_evicted(key):
+            with self._counting:
+                self._recount(history, Miss.EVICTED)
         return verdict
+
+    def _recount(self, history: _History, miss: Miss) -> None:
+        if history.miss:
+            self.misses[history.miss] -= 1
+            self.misses[miss] += 1
+            history.miss = None if miss is Miss.FALSE else miss
+            self._losses = [loss for loss in self._losses if loss is not history]
 
     def _hit(self, history: _History, began: float) -> None:
         history.last_hit = began
-        if history.miss and began > history.missed_at:
-            self.misses[history.miss] -= 1
-            self.misses[Miss.FALSE] += 1
-            history.miss = None
-            self._losses = [loss for loss in self._losses if loss is not history]
+        if began > history.missed_at:
+            self._recount(history, Miss.FALSE)
 
     def _miss(self, key: str, history: _History, before: _Read, where: str) -> None:
         if history.miss:

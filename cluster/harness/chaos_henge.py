@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import http.client
+import json
 import os
 import pathlib
 import shutil
@@ -18,11 +20,13 @@ from .full_cache import Addresses
 from .gateways import Gateway, add_key
 from .memory_watch import MIB, MemoryWatch
 from .network import NetworkCluster
-from .nodes import ClusterError, size_bytes
+from .nodes import ClusterError, http_get, size_bytes
 
 REPLICAS = 1
 # How long a stop, a drain or a recovery may take before the run ends with an error.
 PATIENCE_SECONDS = 300.0
+# A node waits up to a second for the other nodes of a key.
+KEY_SECONDS = 2.0
 GATEWAY_PORTS = (11_311, 11_313)
 # Less than the values that are read repeatedly, so that entries are evicted.
 NEAR_BYTES = 16 * MIB
@@ -114,6 +118,15 @@ class HengeTarget:
     def wait_recovered(self) -> None:
         self._cluster.wait_ready(sorted(self._members), PATIENCE_SECONDS)
         self._cluster.wait_settled(sorted(self._members), PATIENCE_SECONDS)
+
+    def was_evicted(self, key: str) -> bool:
+        """Asks what `henge key` asks, at one member after another, because one may be down or cut off."""
+        for name in sorted(self._members):
+            with contextlib.suppress(OSError, http.client.HTTPException):
+                status, body = http_get(self._cluster.node(name).admin, f"/v1/key?key={key}", timeout=KEY_SECONDS)
+                if status == 200 and json.loads(body).get("reason") == "evicted":
+                    return True
+        return False
 
     def counters(self) -> dict[str, int]:
         return {"slices emptied": self._watch.increase(EMPTIED), "nodes fenced": self._watch.increase(FENCED)}

@@ -100,6 +100,9 @@ class ProxyTarget:
         # The proxies do not say when they use an ejected server again.
         time.sleep(RETRY_SECONDS / 2)
 
+    def was_evicted(self, key: str) -> bool:  # noqa: ARG002
+        return False
+
     def counters(self) -> dict[str, int]:
         return {}
 

@@ -50,6 +50,9 @@ class Target(Protocol):
     def wait_recovered(self) -> None:
         """Until the next fault would be the only one."""
 
+    def was_evicted(self, key: str) -> bool:
+        """Whether the servers explain the key's miss as an eviction."""
+
     def counters(self) -> dict[str, int]:
         """What the servers themselves have counted, by title."""
 
