@@ -66,6 +66,53 @@ enum Catalogue {
         return (0..<88).map { _ in random.next() & mask }.withUnsafeBytes { Array($0) }
     }
 
+    /// A full store whose items were all read, so that the cleaner has kept some.
+    private func storeWithKeptItems() -> TestStore {
+        let store = store(.whenFull)
+        for number in 0..<24_000 {
+            write(number..<(number + 1), to: store)
+            let key = key(number, 0)
+            for _ in 0..<(number % 4) {
+                _ = find(key, in: &store.shards[0], hash: key.withUnsafeBytes(Self.hash), now: store.now)
+            }
+            store.time += 1
+        }
+        return store
+    }
+
+    @Test func `kept values are recompressed within the budget, and one that changes meanwhile keeps its new value`() {
+        let store = storeWithKeptItems()
+        func values() -> [[UInt8]?] {
+            (0..<24_000).map { number in
+                let key = key(number, 0)
+                return peek(key, in: store.shards[0], hash: key.withUnsafeBytes(Self.hash), now: store.now)?.value
+            }
+        }
+        func step() -> Bool { Recompressor(store.pool).step(now: store.now) { _, body in body(&store.shards[0]) } }
+        let (before, bytes) = (values(), store.statistics.bytes)
+        #expect(step() && !step())
+        for _ in 0..<5 {
+            store.time += 20
+            #expect(step())
+        }
+        let count = Int(store.statistics.compression.recompressions)
+        #expect(count > 300 && count * 700 < 120 * Recompressor.costPerMillisecond)
+        #expect(bytes - store.statistics.bytes > 10 * count && values() == before && store.faults() == [])
+
+        // Between the two holds of the lock, each value becomes a shorter one, which is compressed too.
+        var holds = 0
+        store.time += 20
+        _ = Recompressor(store.pool).step(now: store.now) { _, body in
+            holds += 1
+            for number in before.indices where holds == 2 && before[number] != nil {
+                write(number..<(number + 1), to: store) { Catalogue.value($0 + 1, bytes: 600) }
+            }
+            body(&store.shards[0])
+        }
+        #expect(holds == 2 && store.statistics.compression.recompressions == UInt64(count) && store.faults() == [])
+        #expect(values().enumerated().allSatisfy { $1 == nil || $1 == Catalogue.value($0 + 1, bytes: 600) })
+    }
+
     @Test(arguments: [700, 30_000])
     func `a store compresses only when it is full, and before it evicts`(bytes: Int) throws {
         let (store, plainCount) = (store(.whenFull), 7_000_000 / (bytes + 40))

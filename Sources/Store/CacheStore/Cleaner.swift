@@ -470,6 +470,9 @@ struct Cleaner: ~Copyable {
             return displace(slot, work.hash, &items, now)
         }
         if let part { return head.setChunkLocation(part, location) }
+        if isMain, !Slot.isMain(before), items.segments.record(location).isCompressed, compresses(items) {
+            items.compressor.queue.offer(items.segments.record(location), work.hash, frequency: Slot.frequency(before))
+        }
         slot.pointee = Slot.moved(before, kind: place.pool, frequency: Slot.frequency(before), location: location)
     }
 

@@ -20,6 +20,11 @@ extension Metrics.Page {
             "Large compressed values that were stored plain again, because they are read often.",
             compression.expansions
         )
+        counter(
+            "henge_compression_recompressions_total",
+            "Compressed values that LZ4-HC has made smaller in the background.",
+            compression.recompressions
+        )
         gauge(
             "henge_compression_dictionaries",
             "Compression dictionaries of all shards, including retired ones that items still use.",

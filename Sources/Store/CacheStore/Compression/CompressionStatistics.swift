@@ -14,4 +14,6 @@ public struct CompressionStatistics: BitwiseCopyable, Hashable, Sendable {
     public var withoutDictionary: UInt64 = 0
     /// Compressed values that were stored plain again, because they had become hot.
     public var expansions: UInt64 = 0
+    /// Values that the `Recompressor` has made smaller.
+    public var recompressions: UInt64 = 0
 }

@@ -33,6 +33,7 @@ struct Compressor: ~Copyable {
     var hot: HotValues
     /// Of the large values that were lately evicted unread, the share that had stayed for less than half a turnover.
     private(set) var earlyShare: Float = 0
+    var queue = RecompressionQueue()
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
     private(set) var statistics = CompressionStatistics()
@@ -155,7 +156,15 @@ struct Compressor: ~Copyable {
 
     mutating func countExpansion() { statistics.expansions += 1 }
 
+    mutating func countRecompression(savedBytes: Int) {
+        statistics.recompressions += 1
+        statistics.savedBytes += savedBytes
+    }
+
     // MARK: Dictionaries
+
+    /// Nil for the id 0.
+    func dictionary(_ id: Int) -> ValueDictionary? { dictionaries[id] }
 
     /// Retires the dictionaries that may have samples of the items up to a version.
     mutating func noteFlush(upTo version: UInt64) {

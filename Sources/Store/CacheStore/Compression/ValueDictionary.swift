@@ -58,6 +58,9 @@ final class ValueDictionary {
     /// The samples, which decompression needs. Their address never changes.
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(buffer) }
 
+    /// The part of `bytes` that is filled. It never changes, so it can be read without the shard's lock.
+    var samples: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: buffer[freeBytes...]) }
+
     var image: CompressionImage.Entry {
         CompressionImage.Entry(
             tenant: tenant,
@@ -65,7 +68,7 @@ final class ValueDictionary {
             references: references,
             isRetired: isRetired,
             oldestVersion: oldestVersion,
-            samples: Array(UnsafeRawBufferPointer(rebasing: buffer[freeBytes...]))
+            samples: Array(samples)
         )
     }
 

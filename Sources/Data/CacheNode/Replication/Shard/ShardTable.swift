@@ -155,10 +155,12 @@ package final class ShardTable: @unchecked Sendable {
         )
     }
 
-    /// Runs a round of the `MemoryBalancer`, and returns whether the next one should follow soon.
+    /// Runs a round of the `MemoryBalancer` and the `Recompressor`, and returns whether the next one should follow soon.
     func balanceMemory(now: Now) -> Bool {
         guard let pool else { return false }
-        return MemoryBalancer(pool).balance(now: now) { index, body in step(index) { body(&$0.store) } }
+        let hasRecompressed = Recompressor(pool).step(now: now) { index, body in step(index) { body(&$0.store) } }
+        let isBalancing = MemoryBalancer(pool).balance(now: now) { index, body in step(index) { body(&$0.store) } }
+        return isBalancing || hasRecompressed
     }
 
     /// Nil without a disk. Only for the thread that has called `fill`.
