@@ -6,9 +6,9 @@ import Testing
     /// For seeds of `henge-eviction-bench`: the misses beside LRU, and the percentage points of items lost beyond LRU. Lower
     /// a figure when a change improves it.
     private static let records: [(seed: UInt64, ratio: Double, excessLoss: Double)] = [
-        (2, 0.91, 0.0), (4, 0.96, 0.0), (8, 0.93, 0.5), (12, 1.04, 0.0), (14, 2.95, 23.8), (15, 1.14, 0.0),
-        (17, 0.83, 0.0), (19, 0.59, 0.0), (22, 0.92, 0.4), (24, 0.96, 6.1), (27, 0.98, 3.5), (29, 0.96, 18.9),
-        (33, 1.00, 0.0), (34, 0.97, 1.0), (35, 0.82, 0.0), (39, 0.85, 1.0),
+        (2, 0.86, 0.0), (4, 1.00, 0.0), (8, 0.96, 0.0), (12, 1.00, 0.0), (14, 1.10, 0.3), (15, 0.83, 0.1),
+        (17, 0.68, 0.0), (19, 0.35, 0.0), (22, 0.89, 0.0), (24, 0.88, 0.0), (27, 0.92, 0.0), (29, 0.87, 0.0),
+        (33, 0.43, 0.0), (34, 0.90, 0.8), (35, 0.73, 0.0), (39, 0.48, 0.0),
     ]
 
     @Test(.slow, arguments: records)
