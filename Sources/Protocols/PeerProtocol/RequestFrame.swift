@@ -6,7 +6,7 @@ public import ClusterCore
 ///
 ///     fields:  id u64, answerableTo u8, epoch u32, request id u64, age u32, verb u8, flags u32, exptime i64, unique u64,
 ///              delta u64, key length u8, parameters; in a write, as many of these as it needs: abandonableAt u64,
-///              writer u32, sentAt u64, abandoned age u32
+///              writer u32, sentAt u64, abandoned age u32, predecessor u64 (also in a read)
 ///     payload: key, value
 ///
 /// A `flush` with the flag 1 and no key spares the items of tenants. With the flag 2, its value begins with a
@@ -65,6 +65,8 @@ public struct RequestFrame {
     /// Of a write whose client has closed: how long ago it was sent at most, by the primary's clock. If the key has changed
     /// since, the primary responds `superseded`. Of a kept delete: its age by the coordinator's clock. Otherwise 0.
     public var abandonedAgeMilliseconds: UInt32 = 0
+    /// The request id of a write that must have been executed first; otherwise the response is `later`. 0: none.
+    public var predecessor: UInt64 = 0
     public var verb: Verb
     public var cacheAside = CacheAsideRole.none
     public var flags: UInt32
@@ -191,12 +193,13 @@ public struct RequestFrame {
             buffer.appendInteger(parameters.newUnique)
             buffer.appendInteger(parameters.initial)
         }
-        let hasAges = sentAt != 0 || abandonedAgeMilliseconds != 0
+        let hasAges = sentAt != 0 || abandonedAgeMilliseconds != 0 || predecessor != 0
         if abandonableAt != 0 || writer != 0 || hasAges { buffer.appendInteger(abandonableAt) }
         if writer != 0 || hasAges { buffer.appendInteger(writer) }
         if hasAges {
             buffer.appendInteger(sentAt)
             buffer.appendInteger(abandonedAgeMilliseconds)
+            if predecessor != 0 { buffer.appendInteger(predecessor) }
         }
         Frame.endFields(start, in: &buffer)
         buffer.append(key)
@@ -242,6 +245,7 @@ public struct RequestFrame {
         if fields.remaining >= 12 {
             sentAt = try fields.integer()
             abandonedAgeMilliseconds = try fields.integer()
+            if fields.remaining >= 8 { predecessor = try fields.integer() }
         }
         key = try reader.bytes(length)
         value = try reader.rest()

@@ -27,7 +27,7 @@ import Testing
 
         mutating func answer(_ reply: ReplyView, _ request: Submitted, of caller: Int) { results.append("local") }
 
-        static func writer(of tag: Int) -> UInt? { nil }
+        static func identity(of caller: Int) -> UInt { UInt(caller) }
 
         func suspend(_ request: Submitted, of caller: Int, isForwarded: Bool) -> Suspension<Int> {
             Suspension(tag: request.pointee.details)
@@ -75,8 +75,9 @@ import Testing
         var recorder = Recorder()
         var turn: Turn
 
-        init(primary: PeerNumber = PeerNumber(2)) {
-            let topology = TestWorker.topology(1, Array(repeating: primary, count: Slice.count))
+        init(primary: PeerNumber = PeerNumber(2), version: ClusterVersion = .newest) {
+            let primaries = Array(repeating: primary, count: Slice.count)
+            let topology = TestWorker.topology(1, primaries, clusterVersion: version)
             router = Router(worker: 0, shards: nil, configuration: DataPlaneConfiguration(), topology: topology)
             turn = Turn(node.turn.context)
             router.connected(to: PeerNumber(2), &recorder, &turn)
@@ -96,7 +97,11 @@ import Testing
                 }
                 router.prepare(batch, count: count)
                 for index in 0..<count {
-                    router.submit(batch + index, of: 0, takesItem: true, &recorder, &turn)
+                    if router.earlierRequests(than: batch + index, of: 0)?.isObstacle == true {
+                        router.submit(delayed: batch + index, of: 0, &recorder, &turn)
+                    } else {
+                        router.submit(batch + index, of: 0, takesItem: true, &recorder, &turn)
+                    }
                 }
             }
         }
@@ -136,6 +141,67 @@ import Testing
         #expect(try rig.exchange() == ["0 miss ", "1 miss "])
         #expect(rig.router.counters.forwarded == 10)
         #expect(rig.router.pendingCount == 0)
+    }
+
+    /// The key "a" has the value "0", and the router knows the primary's time.
+    private func warmRig(version: ClusterVersion = .newest) throws -> Rig {
+        let rig = Rig(version: version)
+        rig.submit(.set, keys: "a", value: "0")
+        #expect(try rig.exchange() + rig.exchange() == ["0 stored "])
+        return rig
+    }
+
+    @Test func `the writes of one key and the read behind them take one round trip`() throws {
+        let rig = try warmRig()
+        rig.submit(.append, keys: "aaa", value: "1")
+        rig.submit(.add, keys: "a", value: "x")
+        rig.submit(.append, keys: "a", value: "2")
+        rig.submit(.get, keys: "a")
+        #expect(
+            try rig.exchange() == ["0 stored ", "1 stored ", "2 stored ", "0 notStored ", "0 stored ", "0 hit 01112"]
+        )
+    }
+
+    @Test func `the requests behind a refused write are refused too, and all are repeated together`() throws {
+        let rig = Rig()
+        rig.submit(.set, keys: "a", value: "0")
+        rig.submit(.delete, keys: "a")
+        rig.submit(.get, keys: "a")
+        #expect(try rig.exchange().isEmpty)
+        #expect(try rig.exchange() == ["0 stored ", "0 deleted ", "0 miss "])
+    }
+
+    @Test func `a write waits for the reads of its key, and other keys do not`() throws {
+        let rig = try warmRig()
+        rig.submit(.get, keys: "aa")
+        rig.submit(.set, keys: "ab", value: "1")
+        rig.submit(.get, keys: "a")
+        #expect(try rig.exchange() == ["0 hit 0", "1 hit 0", "1 stored "])
+        #expect(try rig.exchange() == ["0 stored ", "0 hit 1"])
+    }
+
+    @Test func `a read is not executed behind a write that has changed nothing`() throws {
+        let rig = try warmRig()
+        rig.submit(.add, keys: "a", value: "x")
+        rig.submit(.get, keys: "a")
+        #expect(try rig.exchange() == ["0 notStored "])
+        #expect(try rig.exchange() == ["0 hit 0"])
+    }
+
+    @Test func `nothing is sent behind a write until the upgrade is finalized`() throws {
+        let rig = try warmRig(version: .fifth)
+        rig.submit(.append, keys: "aa", value: "1")
+        #expect(try [rig.exchange(), rig.exchange()] == [["0 stored "], ["1 stored "]])
+    }
+
+    @Test func `the write behind one that has timed out gets a short time limit of its own`() throws {
+        let rig = Rig(primary: .none)
+        rig.submit(.set, keys: "aa", value: "one")
+        rig.pass(5000)
+        rig.pass(499)
+        #expect(try rig.exchange() == ["0 unserved"])
+        rig.pass(10)
+        #expect(try rig.exchange() == ["1 unserved"])
     }
 
     @Test func `a request is sent again once its broken connection is back`() throws {

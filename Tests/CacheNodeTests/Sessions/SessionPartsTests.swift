@@ -3,40 +3,6 @@ import Testing
 
 @testable import CacheNode
 
-@Suite struct WriteOrderTests {
-    @Test func `only the slice of a write waits, until its last write has ended`() {
-        var order = WriteOrder()
-        order.began(7)
-        order.began(7)
-        order.ended(7)
-        var waits = [order.mustWait(for: 7), order.mustWait(for: 8), order.mustWait(for: 7 + 64)]
-        order.ended(7)
-        waits.append(order.mustWait(for: 7))
-        #expect(waits == [true, false, false, false])
-    }
-
-    @Test func `slices that share a bucket do not wait for each other`() {
-        var order = WriteOrder()
-        order.began(7)
-        var waits = [order.mustWait(for: 7 + 1024)]
-        order.began(7 + 1024)
-        order.ended(7)
-        waits += [order.mustWait(for: 7), order.mustWait(for: 7 + 1024)]
-        order.ended(7 + 1024)
-        waits.append(order.mustWait(for: 7 + 1024))
-        #expect(waits == [false, false, true, false])
-    }
-
-    @Test func `every slice waits for a flush`() {
-        var order = WriteOrder()
-        order.beganFlush()
-        let during = order.mustWait(for: 3)
-        order.endedFlush()
-        let after = order.mustWait(for: 3)
-        #expect(during && !after)
-    }
-}
-
 @Suite struct ReplyQueueTests {
     @Test func `replies leave in the order of their places`() {
         var queue = ReplyQueue()

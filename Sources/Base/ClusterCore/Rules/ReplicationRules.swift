@@ -73,10 +73,14 @@ package struct ReplicationRules: RuleSet {
     package var failoverReadsSkipTentative = true
     /// A replica that keeps sending data is waited for, not removed.
     package var awaitsProgressingReplicas = true
-    /// A `noreply` write that waits for an earlier write of its slice does not hold up its connection.
+    /// A `noreply` write that waits for an earlier write of its key does not hold up its connection.
     package var queuesQuietWrites = true
-    /// A client's write waits for its earlier reads of the slice, which may be repeated.
+    /// A client's write waits for its earlier reads of the key, which may be repeated.
     package var writesAwaitReads = true
+    /// A request that was sent behind a write is executed only if that write has been.
+    package var checksPredecessors = true
+    /// If that write has changed nothing, the replicas get its outcome before the next write.
+    package var replicatesUnchangedOutcomes = true
     /// A primary adds no large values to a link that has a backlog.
     package var boundsLinkBacklog = true
     /// A node that regains its lease serves only when its shards have carried out all earlier commands.

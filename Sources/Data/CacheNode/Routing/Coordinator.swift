@@ -62,6 +62,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         self.shards = shards
         self.configuration = configuration
         requests = OpenRequests(configuration, firstUse: firstUse)
+        requests.order.hasPredecessors = routes.topology.clusterVersion >= .sixth
         records = RecordReads(configuration)
         deletes = DeleteKeeper(keptDeletes, topology: routes.topology, rules: configuration.rules)
         forwarder = Forwarder(
@@ -98,6 +99,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if old.ownNodeGeneration != topology.ownNodeGeneration { forwarder.restartRequestIDs(topology) }
         routes.adopt(topology)
         deletes.adopt(topology)
+        requests.order.hasPredecessors = topology.clusterVersion >= .sixth
         outages.adopt(routes, after: old, now)
         routes.failed = outages.failed
         requests.waits.wake(.primary)
@@ -154,6 +156,12 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ turn: inout Turn
     ) {
         let now = turn.now.instant
+        var peer = peer
+        switch requests.order.clearance(of: request) {
+        case .free: request.pointee.predecessor = 0
+        case .behind(let write, at: let asked): (request.pointee.predecessor, peer) = (write.pointee.requestID, asked)
+        case .wait: return requests.awaitEarlierRequest(id, request, now)
+        }
         if !request.pointee.isDetached, deletes.holdsBack(request.pointee.key) {
             if routes.isInOutage(request.pointee.slice) { return expire(id, request, &delegate, turn.now) }
             request.pointee.failoverSerial = 0
@@ -206,7 +214,10 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         switch execution {
         case .done: break
-        case .awaitsReplicas: request.pointee.executeHere()
+        case .awaitsReplicas:
+            request.pointee.executeHere()
+            // Such a write is not attempted again.
+            if request.pointee.isNonIdempotent { requests.leaveOrder(request) }
         case .missed(let head):
             request.pointee.executeHere()
             let step: NextStep =
@@ -240,6 +251,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         counters.forwarded += 1
         // Each attempt gets a new id, so that a late response to an earlier one is ignored.
         forwarder.send(request, as: requests.renumber(id), to: peer, routes, &turn)
+        requests.wakeFollowers(of: request)
     }
 
     /// Takes a response from another node.
@@ -370,8 +382,8 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             if case .primaryRoom = wait.reason, !requests.reenterWindow(of: peer, id, request) { return }
         case .record: peer = routes.own
         case .holders: break
-        case .earlierWrite:
-            requests.enterWindow(of: peer, id, request)
+        case .earlierRequest:
+            requests.resumeInOrder(id, request, at: peer, now)
             if request.pointee.row != nil { return }
         case .refill: request.pointee.endRefillWait(isTimeout: wait.until <= now, now)
         case .window, .windowAgain, .fetch, .clientRoom, .replicaStep:
@@ -515,7 +527,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return finish(id, request, reply, as: ending, &delegate, now)
         }
         deletes.keep(request, now)
-        requests.wakeNextWrite(after: request, hasTimedOut: true, now.instant)
+        requests.leaveOrder(request, hasTimedOut: true)
         delegate.finish(request, reply, .timedOut, hasRoom: requests.freeCount > 0, now.instant)
         request.pointee.detach(until: request.pointee.since.advanced(byMilliseconds: configuration.requestMilliseconds))
     }
@@ -536,9 +548,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Starts a second attempt at the replicas, if it is a plain read. Returns whether the replicas are being tried.
     @discardableResult
     private mutating func beginFailover(_ id: UInt64, _ request: Pending, _ now: Instant) -> Bool {
-        guard request.pointee.isPlainRead, routes.hasFailoverReads, configuration.rules.readsFailOver else {
-            return false
-        }
+        guard request.pointee.isPlainRead, request.pointee.order.earlierWrite == nil, routes.hasFailoverReads,
+            configuration.rules.readsFailOver
+        else { return false }
         guard request.pointee.failoverSerial == 0 else { return true }
         let attempt = failover.begin(for: id, slice: request.pointee.slice)
         request.pointee.failoverSerial = FailoverReads.origin(of: attempt).serial

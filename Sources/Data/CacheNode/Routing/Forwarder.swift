@@ -79,7 +79,10 @@ struct Forwarder<Tag>: ~Copyable {
         let now = turn.now.instant
         let slice = request.pointee.slice
         request.pointee.address(to: peer, id: id, epoch: routes.epoch(of: slice), now)
-        if request.pointee.isNonIdempotent, !request.pointee.mayBeDone, trustsReplicas(now) {
+        // The responses to a pipeline come from the primary, and so in its order.
+        if request.pointee.isNonIdempotent, !request.pointee.mayBeDone, request.pointee.predecessor == 0,
+            trustsReplicas(now)
+        {
             if isGateway {
                 if let tag = routes.replicaTag(of: slice, beside: peer) {
                     request.pointee.allowReplicaResponse(to: RequestFrame.toGateway, replicaTag: tag)
@@ -121,6 +124,7 @@ struct Forwarder<Tag>: ~Copyable {
         _ routes: borrowing RouteTable
     ) -> NextStep? {
         switch reply {
+        case .later where request.pointee.predecessor != 0: return .attempt(at: peer)
         case .later, .busy: return .awaitPrimaryRoom(peer)
         case .notPrimary(let epoch):
             let isFirst = request.pointee.countRedirect()

@@ -32,6 +32,7 @@ package struct GatewayAccess: Hashable, Sendable {
             frame.answerableTo = 0
         }
         if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
+        if frame.predecessor != 0 { frame.predecessor |= Self.requestIDBit }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
         if frame.verb == .flush, frame.flags & FlushScope.filterFlag != 0 { return false }
         if frame.verb == .flush, flushesTenants { frame.flags &= ~FlushScope.sparesTenantsFlag }

@@ -20,6 +20,8 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private let inPlace = InPlace()
     private let configuration: DataPlaneConfiguration
     private var table: RequestTable<Delegate.Tag>
+    /// Only this type changes its lists.
+    var order: KeyOrder<Delegate.Tag>
     /// Only this type adds and removes the waits of requests.
     var waits = WaitTable()
     /// Those in use. Requests wait only for a window that is full.
@@ -35,6 +37,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     init(_ configuration: DataPlaneConfiguration, firstUse: UInt32) {
         self.configuration = configuration
         table = RequestTable(firstUse: firstUse)
+        order = KeyOrder(configuration)
     }
 
     deinit {
@@ -46,8 +49,8 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(__always)
     var count: Int { table.count }
 
-    /// How many more requests may be submitted while all of them wait. Deferred reads and queued writes do not count,
-    /// or one client could stop the others.
+    /// How many more requests may be submitted while all of them wait. Those that are deferred or wait for an earlier one
+    /// do not count, or one client could stop the others.
     @inline(__always)
     var freeCount: Int { configuration.requestsMax &- table.count &+ deferredCount }
 
@@ -67,14 +70,11 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     /// Keeps a request until it is answered. A large write whose window is full waits for it.
     ///
-    /// - Parameters:
-    ///   - isExecuted: it has taken effect here, and waits for replicas.
-    ///   - isQueued: it waits until its caller's earlier writes of the slice have ended.
+    /// - Parameter isExecuted: it has taken effect here, and waits for replicas.
     mutating func add(
         _ entry: Submitted,
         _ caller: Delegate.Caller,
         isExecuted: Bool,
-        isQueued: Bool = false,
         _ routes: borrowing RouteTable,
         _ delegate: inout Delegate,
         _ now: Instant
@@ -106,10 +106,11 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         scheduleCheck(now)
         let (id, added) = table.insert(request, frame: frame, attachment: suspension.attachment)
-        if isQueued, let writer = Delegate.writer(of: suspension.tag) {
-            added.pointee.restart(until: .distantFuture)
-            wait(id, added, for: .earlierWrite(caller: writer, slice: request.slice))
-        } else if request.transferBytes > configuration.buffers.smallBytes {
+        if !(isExecuted && request.isNonIdempotent) {
+            let isWrite = !isExecuted && !request.isRead
+            order.append(added, hash: entry.pointee.hash, caller: Delegate.identity(of: caller), isWrite: isWrite)
+        }
+        if request.transferBytes > configuration.buffers.smallBytes, order.obstacle(to: added) == nil {
             enterWindow(of: routes.primary(of: request.slice), id, added)
         }
         return (id, added)
@@ -141,21 +142,9 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard let request = table.remove(id) else { return }
         if waits.count > 0 { leaveWaits(request) }
         if request.pointee.window != nil { leaveWindow(request, answeredAt: ending == .answered ? now : nil) }
-        if deferredCount > 0 { wakeNextWrite(after: request, hasTimedOut: ending != .answered, now) }
+        leaveOrder(request, hasTimedOut: ending != .answered)
         if !request.pointee.isDetached { delegate.finish(request, reply, ending, hasRoom: freeCount > 0, now) }
         if request.pointee.transferBytes > RequestTable<Delegate.Tag>.frameBytesKept { table.releaseFrame(of: id) }
-    }
-
-    /// Starts the time limit of the write that is queued behind one whose caller is about to get the result.
-    @inline(never)
-    mutating func wakeNextWrite(after request: Pending, hasTimedOut: Bool, _ now: Instant) {
-        guard !request.pointee.isDetached, let writer = Delegate.writer(of: request.pointee.tag),
-            let row = waits.first(of: .earlierWrite(caller: writer, slice: request.pointee.slice)),
-            case .request(let id) = waits[row].waiter
-        else { return }
-        let timeout = hasTimedOut ? configuration.requestBehindMilliseconds : configuration.requestMilliseconds
-        table[id]?.pointee.restart(until: now.advanced(byMilliseconds: timeout))
-        waits.wake(row)
     }
 
     /// A request right behind one that has timed out gets less time, so that a client does not wait for each in full.
@@ -232,6 +221,49 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard !request.pointee.isUnsent else { return endWait(of: request) }
         let node = if case .forwarded(let peer) = request.pointee.state { peer } else { PeerNumber.none }
         if let row = waits.first(of: .primaryRoom(node)) { waits.wake(row) }
+    }
+
+    // MARK: - The order of a key's requests
+
+    /// Lets the later requests of its key go on without this one.
+    @inline(__always)
+    mutating func leaveOrder(_ request: Pending, hasTimedOut: Bool = false) {
+        let isWrite = request.pointee.order.isWrite
+        guard let next = order.remove(request), deferredCount > 0 else { return }
+        // A short timeout of reads must not shorten that of the write behind.
+        let isShort = request.pointee.isRead && configuration.readMilliseconds < configuration.requestBehindMilliseconds
+        wakeFollowers(from: next, ofWrite: isWrite, hasTimedOut: hasTimedOut && !isShort)
+    }
+
+    /// Lets the requests follow that have waited for one which has just been sent.
+    @inline(__always)
+    mutating func wakeFollowers(of request: Pending) {
+        guard deferredCount > 0, request.pointee.order.isWrite, let next = request.pointee.order.later else { return }
+        wakeFollowers(from: next, ofWrite: true, hasTimedOut: false)
+    }
+
+    @inline(never)
+    private mutating func wakeFollowers(from first: Pending, ofWrite isWrite: Bool, hasTimedOut: Bool) {
+        var rows: [WaitTable.Row] = []
+        order.forEachFollower(from: first, ofWrite: isWrite) { request in
+            guard let row = request.pointee.row, waits[row].reason == .earlierRequest else { return }
+            if case .wait = order.clearance(of: request) { return }
+            if hasTimedOut { request.pointee.limitTime(to: configuration.requestBehindMilliseconds) }
+            rows.append(row)
+        }
+        for row in rows { waits.wake(row) }
+    }
+
+    /// Suspends a request's time limit, and lets it wait for an earlier one.
+    mutating func awaitEarlierRequest(_ id: UInt64, _ request: Pending, _ now: Instant) {
+        request.pointee.suspendDeadline(now)
+        wait(id, request, for: .earlierRequest)
+    }
+
+    /// Ends that wait. A large write may have to wait for the window to `peer` next.
+    mutating func resumeInOrder(_ id: UInt64, _ request: Pending, at peer: PeerNumber, _ now: Instant) {
+        request.pointee.restart(until: now.advanced(byMilliseconds: UInt64(request.pointee.leftMilliseconds)))
+        if request.pointee.window == nil, order.obstacle(to: request) == nil { enterWindow(of: peer, id, request) }
     }
 
     // MARK: - Windows
@@ -365,6 +397,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func cancel(_ id: UInt64) {
         guard let request = table.remove(id) else { preconditionFailure("request \(id) is not deferred") }
         endWait(of: request)
+        leaveOrder(request)
         Delegate.discard(request.pointee.tag)
     }
 }

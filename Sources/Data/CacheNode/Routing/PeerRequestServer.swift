@@ -160,6 +160,10 @@ struct PeerRequestServer {
         let index = shards.index(of: slice)
         let shard = shards.lock(index)
         defer { shards.unlock(index) }
+        if frame.predecessor != 0, !shard.pointee.hasExecutedPredecessor(of: frame, hash: hash, &turn) {
+            send(.later, as: frame.id, link, &turn)
+            return .refused
+        }
         if frame.validation?.sharesFetch == true, reportChange(frame, hash: hash, shard, link, &turn) {
             return .refused
         }

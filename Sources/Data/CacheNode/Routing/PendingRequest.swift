@@ -70,12 +70,17 @@ struct PendingRequest<Tag> {
     /// The serial of its attempt in `FailoverReads`; 0 if it has none.
     var failoverSerial: UInt32 = 0
     var near = NearRead()
+    var order = OrderLinks<Tag>()
+    /// See `RequestFrame`; of the present attempt.
+    var predecessor: UInt64 = 0
+    /// How often it has been sent to another node.
+    private(set) var sendCount: UInt8 = 0
     private var bytes = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     let since: Instant
     /// Since when its client has waited; no later than `since`.
     private(set) var waitsSince: Instant
     private(set) var deadline: Instant
-    /// While a read is deferred it has no deadline, and this is what was left of it.
+    /// While it is deferred or waits for an earlier request, it has no deadline, and this is what was left of it.
     private(set) var leftMilliseconds: UInt32 = 0
     private(set) var sentAt = Instant(nanoseconds: 0)
     /// Of a refill, the bound of its miss. Of a read that waits for a refill, the bound that it has as a miss.
@@ -116,14 +121,19 @@ struct PendingRequest<Tag> {
     @inline(__always)
     var isDetached: Bool { tag == nil }
 
+    /// 0 until it is signed.
+    var requestID: UInt64 {
+        UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: RequestFrame.requestIDOffset, as: UInt64.self))
+    }
+
     /// Nil unless it waits.
     var row: WaitTable.Row? { if case .waiting(let row) = state { row } else { nil } }
 
-    /// Whether `frame` is not what the primary is to get, because it lacks a time or the substitute.
+    /// Whether `frame` is not what the primary is to get, because it lacks a time, the predecessor or the substitute.
     @inline(__always)
     var needsCurrentFrame: Bool {
         guard case .execute = substitute else { return true }
-        return isKept || verb == .discard || (mayBeDone && decodedFrame.dependsOnFirstAttempt)
+        return isKept || predecessor != 0 || verb == .discard || (mayBeDone && decodedFrame.dependsOnFirstAttempt)
     }
 
     /// The request as it is to be executed now. A substitute keeps the request id, so a primary that has executed the write
@@ -132,7 +142,7 @@ struct PendingRequest<Tag> {
     /// - Parameter sentAt: see `RequestFrame`; nil if this node is the primary.
     func currentFrame(sentAt: UInt64?, _ context: Context) -> RequestFrame {
         var frame = decodedFrame
-        frame.sentAt = sentAt ?? 0
+        (frame.sentAt, frame.predecessor) = (sentAt ?? 0, predecessor)
         // The near cache spares the network only. A shard that holds the reply back would omit the value too.
         if sentAt == nil, frame.validation != nil { (frame.unique, frame.flags) = (0, 0) }
         if sentAt == nil || (substitute != .execute && substitute != .deleteKey) { frame.abandonableAt = 0 }
@@ -206,7 +216,7 @@ struct PendingRequest<Tag> {
     @inline(__always)
     mutating func address(to peer: PeerNumber, id: UInt64, epoch known: UInt32, _ now: Instant) {
         state = .forwarded(to: peer)
-        sentAt = now
+        (sentAt, sendCount) = (now, min(sendCount, .max - 1) &+ 1)
         if isAnswerable { allowReplicaResponse(to: 0) }
         bytes.storeBytes(of: id.littleEndian, toByteOffset: RequestFrame.idOffset, as: UInt64.self)
         bytes.storeBytes(of: max(known, epoch).littleEndian, toByteOffset: RequestFrame.epochOffset, as: UInt32.self)
@@ -222,9 +232,9 @@ struct PendingRequest<Tag> {
 
     /// Gives the frame a request id unless it has one, and its age if it may have been executed.
     @inline(__always)
-    mutating func sign(with requestID: @autoclosure () -> UInt64, _ context: Context) {
-        if bytes.loadUnaligned(fromByteOffset: RequestFrame.requestIDOffset, as: UInt64.self) == 0 {
-            bytes.storeBytes(of: requestID().littleEndian, toByteOffset: RequestFrame.requestIDOffset, as: UInt64.self)
+    mutating func sign(with newID: @autoclosure () -> UInt64, _ context: Context) {
+        if requestID == 0 {
+            bytes.storeBytes(of: newID().littleEndian, toByteOffset: RequestFrame.requestIDOffset, as: UInt64.self)
             signedAt = context.steadyMilliseconds
         }
         guard mayBeDone else { return }
@@ -315,9 +325,19 @@ struct PendingRequest<Tag> {
 
     /// Prepares a read to wait until its caller has room for a value of this length.
     mutating func deferValue(of valueBytes: Int, _ now: Instant) {
-        leftMilliseconds = UInt32(clamping: deadline.milliseconds(since: now))
-        (failoverSerial, window, deadline) = (0, nil, .distantFuture)
+        suspendDeadline(now)
+        (failoverSerial, window) = (0, nil)
         expectValue(of: valueBytes)
+    }
+
+    mutating func suspendDeadline(_ now: Instant) {
+        leftMilliseconds = UInt32(clamping: deadline.milliseconds(since: now))
+        deadline = .distantFuture
+    }
+
+    /// Shortens the time limit that is suspended.
+    mutating func limitTime(to milliseconds: UInt64) {
+        leftMilliseconds = min(leftMilliseconds, UInt32(clamping: milliseconds))
     }
 
     /// Entitles its next attempt to a value of this length.

@@ -184,22 +184,20 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let (id, request) = add(entry, caller, &delegate, turn.now.instant)
         guard request.pointee.row == nil else { return }
-        coordinator.attempt(id, request, at: coordinator.routes.primary(of: request.pointee.slice), &delegate, &turn)
+        let (slice, primary) = (request.pointee.slice, coordinator.routes.primary(of: request.pointee.slice))
+        if coordinator.routes.role(in: slice) == .replica { reportReads(of: entry.pointee.hash, to: primary, &turn) }
+        coordinator.attempt(id, request, at: primary, &delegate, &turn)
     }
 
-    /// The same for a write that has to wait for its caller's earlier writes of the slice, of which there must be one.
-    @inline(never)
-    mutating func queue(_ entry: Submitted, of caller: Delegate.Caller, _ delegate: inout Delegate, _ now: Instant) {
-        _ = coordinator.requests.add(
-            entry,
-            caller,
-            isExecuted: false,
-            isQueued: true,
-            coordinator.routes,
-            &delegate,
-            now
-        )
+    /// See `KeyOrder.earlierRequests`. A request with an obstacle is submitted as delayed.
+    @inline(__always)
+    func earlierRequests(than entry: Submitted, of caller: Delegate.Caller) -> EarlierRequests? {
+        let (identity, isWrite) = (Delegate.identity(of: caller), !entry.pointee.frame.isRead)
+        return coordinator.requests.order.earlierRequests(entry.pointee.hash, of: identity, isWrite: isWrite)
     }
+
+    /// Whether a request can be sent behind a write of its key.
+    var hasPredecessors: Bool { coordinator.requests.order.hasPredecessors }
 
     /// Whether a kept delete has to go first, or the window for a large value is full.
     @inline(never)

@@ -61,8 +61,8 @@ protocol RouterDelegate: ~Copyable {
     mutating func finishFlush(_ tag: FlushTag, _ failure: SweepFailure?)
     mutating func finishListing(_ tag: ListingTag, _ part: Result<ListingPart, SweepFailure>)
 
-    /// Identifies the caller of a write for which its later writes of the slice wait; nil for other requests.
-    static func writer(of tag: Tag) -> UInt?
+    /// The same for all requests that have to keep their order; see `KeyOrder`.
+    static func identity(of caller: Caller) -> UInt
     /// `finish` is about to be called with this tag.
     static func prefetch(_ tag: Tag)
     /// A pending request is cancelled, or the router is destroyed.

@@ -22,15 +22,15 @@ enum WaitReason: Hashable {
     case holders(hash: UInt64)
     /// A failed delete of its key has to be carried out first.
     case keptDelete
-    /// Its caller's previous write of the slice has not ended. It does not time out.
-    case earlierWrite(caller: UInt, slice: Int)
+    /// An earlier request of its caller has to go first; see `KeyOrder`. It does not time out.
+    case earlierRequest
     /// The next step of an attempt in `FailoverReads` is not due yet.
     case replicaStep(attempt: UInt64)
 
     /// Whether only its caller's memory limits such waits.
     var isChargedToCaller: Bool {
         switch self {
-        case .clientRoom, .earlierWrite: true
+        case .clientRoom, .earlierRequest: true
         default: false
         }
     }

@@ -231,7 +231,6 @@ package final class ClientSession {
     /// Gives back what only a busy session needs. The shell calls it for sessions that have been idle for a while.
     package func trim() {
         guard storage.pointee.order.count == 0, !hasPlaces else { return }
-        storage.pointee.order = WriteOrder()
         storage.pointee.replies.trim()
     }
 }

@@ -229,10 +229,10 @@ struct Responder: ~Copyable, RouterDelegate {
         let place = storage.pointee.reserve(for: format)
         if entry.pointee.frame.cacheAside == .mayWait { refills.noteSuspended(at: place, storage) }
         let isOrdered = isForwarded && !entry.pointee.frame.isRead
-        if isOrdered { storage.pointee.order.began(Int(entry.pointee.slice)) }
+        if isOrdered { storage.pointee.order.beganWrite() }
         let returnsValue = entry.pointee.frame.returnsValue
         if returnsValue || entry.pointee.frame.isRead {
-            storage.pointee.order.beganRead(Int(entry.pointee.slice), mayReadCopy: entry.pointee.mayReadCopy)
+            storage.pointee.order.beganRead(mayReadCopy: entry.pointee.mayReadCopy)
         }
         storage.pointee.load.begin(returnsValue: returnsValue, valueBytes: entry.pointee.frame.value.count)
         return Suspension(
@@ -279,7 +279,7 @@ struct Responder: ~Copyable, RouterDelegate {
                 now: now
             )
             counts(of: session).pointee.count(reply, request.pointee.tag.format)
-            if request.pointee.tag.isOrdered { session.storage.pointee.order.ended(request.pointee.slice) }
+            if request.pointee.tag.isOrdered { session.storage.pointee.order.endedWrite() }
             if request.pointee.returnsValue || request.pointee.isRead { session.storage.pointee.order.endedRead() }
             session.storage.pointee.load.end(
                 returnsValue: request.pointee.returnsValue,
@@ -459,9 +459,8 @@ struct Responder: ~Copyable, RouterDelegate {
         storage.pointee.replies.prefetchPlaces()
     }
 
-    static func writer(of owed: OwedReply) -> UInt? {
-        owed.isOrdered ? UInt(bitPattern: owed.session.toOpaque()) : nil
-    }
+    @inline(__always)
+    static func identity(of caller: Caller) -> UInt { UInt(bitPattern: caller.toOpaque()) }
 
     static func discard(_ owed: OwedReply) { owed.session.release() }
 }

@@ -20,6 +20,9 @@ struct SessionDispatcher: ~Copyable {
     static let keysPerTurnMax = 1024
     /// How many parts of a key listing one client gets from this node's store in a turn, at most.
     private static let listingPartsPerTurnMax = 16
+    /// How many round trips in a row the requests for one key may need in the router. A hot restart waits for them, while it
+    /// passes unread input on.
+    private static let readWaitsMax = 8
 
     private let inPlace = InPlace()
     private let batch = KeyBatch()
@@ -30,7 +33,7 @@ struct SessionDispatcher: ~Copyable {
     var watchers: Watchers
     /// Whether reads name their connection too, as `RefillObserver` needs.
     var identifiesReaders = false
-    private let writesAwaitReads: Bool
+    private let smallBytes: Int
     private let queuesQuietWrites: Bool
     private let listings: ListingScope
     private let allowsFlush: Bool
@@ -40,7 +43,7 @@ struct SessionDispatcher: ~Copyable {
 
     init(worker: UInt16, configuration: DataPlaneConfiguration, refills: consuming RefillMatcher) {
         responder = Responder(worker: worker, configuration, refills: refills)
-        writesAwaitReads = configuration.rules.writesAwaitReads
+        smallBytes = configuration.buffers.smallBytes
         queuesQuietWrites = configuration.rules.queuesQuietWrites
         (listings, allowsFlush) = (configuration.listings, configuration.allowsFlush)
         authenticator = Authenticator(
@@ -246,11 +249,8 @@ struct SessionDispatcher: ~Copyable {
             responder.scheduler.starve(session)
             return false
         }
-        let slice = Int(entry.pointee.slice)
-        let isQueued = storage.pointee.order.mustWait(for: slice)
-        if (isQueued && !mayQueue(entry, storage.pointee.order))
-            || (storage.pointee.order.isReading(slice) && mustFollowReads(entry, storage.pointee.order))
-        {
+        let standing = storage.pointee.order.isEmpty ? Standing.free : standing(of: entry, session, router)
+        if standing == .blocked {
             storage.pointee.waitsForRequest = true
             return false
         }
@@ -286,11 +286,7 @@ struct SessionDispatcher: ~Copyable {
             storage.pointee.state.assignWriter(router.drawWriter())
             entry.pointee.frame.writer = storage.pointee.state.writer
         }
-        if isQueued {
-            router.queue(entry, of: .passUnretained(session), &responder, turn.now.instant)
-            return true
-        }
-        if isAbandoned {
+        if standing == .queued || isAbandoned {
             router.submit(delayed: entry, of: .passUnretained(session), &responder, &turn)
             return true
         }
@@ -316,16 +312,44 @@ struct SessionDispatcher: ~Copyable {
         return true
     }
 
-    /// Whether a request waits for an earlier write in the router, so that the session can go on. That helps only if it has
-    /// no reply, for which the later replies would wait.
-    private func mayQueue(_ entry: UnsafeMutablePointer<BatchKey>, _ order: borrowing WriteOrder) -> Bool {
-        queuesQuietWrites && order.mayQueue && !entry.pointee.details.format.isPlaced && !entry.pointee.frame.isRead
+    /// How a request stands to the pending ones of its session.
+    private enum Standing {
+        case free
+        /// It follows one of them in the router, and the session goes on.
+        case queued
+        /// The session waits.
+        case blocked
     }
 
-    /// Whether a request waits for its session's pending reads of the slice; see `WriteOrder`.
     @inline(__always)
-    private func mustFollowReads(_ entry: UnsafeMutablePointer<BatchKey>, _ order: borrowing WriteOrder) -> Bool {
-        entry.pointee.frame.isRead ? order.hasCopyReads && !entry.pointee.mayReadCopy : writesAwaitReads
+    private func standing(
+        of entry: UnsafeMutablePointer<BatchKey>,
+        _ session: ClientSession,
+        _ router: borrowing ClientRouter
+    ) -> Standing {
+        let (order, isRead) = (session.storage.pointee.order, entry.pointee.frame.isRead)
+        if order.isFlushing { return .blocked }
+        let mayOvertake = isRead && order.hasCopyReads && !entry.pointee.mayReadCopy
+        guard !isRead || order.count > 0 || mayOvertake,
+            let earlier = router.earlierRequests(than: entry, of: .passUnretained(session))
+        else { return .free }
+        if mayOvertake, earlier.endsWithRead { return .blocked }
+        return !earlier.isObstacle ? .free : mayQueue(entry, behind: earlier, router) ? .queued : .blocked
+    }
+
+    @inline(never)
+    private func mayQueue(
+        _ entry: UnsafeMutablePointer<BatchKey>,
+        behind earlier: EarlierRequests,
+        _ router: borrowing ClientRouter
+    ) -> Bool {
+        if !entry.pointee.details.format.isPlaced, !entry.pointee.frame.isRead {
+            guard queuesQuietWrites else { return false }
+            if earlier.hasOnlyWrites { return true }
+        }
+        // It must not take the memory for which an earlier read waits. And a refill is told by the results before it.
+        return router.hasPredecessors && earlier.readWaits < Self.readWaitsMax && !responder.budget.isShort
+            && entry.pointee.frame.value.count <= smallBytes && !responder.refills.covers(entry.pointee.frame.key)
     }
 
     /// Defers a read whose value is on this node and does not fit the budget. Returns whether it did.
@@ -449,7 +473,7 @@ struct SessionDispatcher: ~Copyable {
     private func mustWait(_ command: Request.Command, _ session: ClientSession) -> Bool {
         let storage = session.storage
         return switch command {
-        case .flushAll: storage.pointee.order.count > 0 || storage.pointee.order.readCount > 0
+        case .flushAll: !storage.pointee.order.isEmpty
         case .noop, .quit: storage.pointee.replies.silentCount > 0
         // Earlier requests must end under the user who sent them.
         case .authenticate: session.hasRequestsUnderWay

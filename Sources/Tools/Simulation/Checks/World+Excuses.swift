@@ -179,6 +179,7 @@ extension World {
     /// A command has got an error or no reply, and may still take effect.
     func noteUnknownOutcome(of command: Command, _ client: Client, isAbandoned: Bool) {
         history.lost(command, at: time)
+        if case .step = command.kind { client.pipeline.lose() }
         let source = LateRemovals.Source(
             machine: client.process.map { ObjectIdentifier($0.node) },
             client: client.index

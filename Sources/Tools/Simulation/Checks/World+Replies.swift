@@ -75,6 +75,7 @@ extension World {
                 return missed(list: key, command, client)
             }
             history.readList(key, Self.appended(value.text, of: key), command, at: time)
+        case .step(let step, _): client.pipeline.judge(step, answer, command, at: client.process, in: self)
         case .race(let race): judge(race: race, answer, command, at: client.process)
         case .metaGet(let key):
             guard case .meta(_, let text) = answer else { return }

@@ -29,8 +29,9 @@ final class Client {
     /// When it last got a whole reply.
     var repliedAt: UInt64 = 0
     var packets = ClientPackets()
-    /// Whether it last sent one of the pipelines of `Load.pipelineCountMax`.
+    /// Whether it last sent one of the pipelines of `Load.pipelineCountMax` or `Load.keyPipelineOneIn`.
     var hasLongPipeline = false
+    var pipeline = KeyPipeline()
     /// Whether this only holds the input left in a connection that its client has closed.
     var isClosed = false
     /// The latest results of `gets`: key, unique, and the write that was seen.
@@ -170,8 +171,15 @@ extension World {
             (count, client.hasLongPipeline) = (Int.random(in: 1...countMax, using: &client.random), true)
             deletes = Bool.random(using: &client.random) && !areWritesStopped && client.index >= options.load.readers
         }
-        for _ in 0..<count {
-            let (command, line) = deletes ? nextDelete(client) : nextCommand(client)
+        var requests: [(Command, String)] = []
+        if let oneIn = options.load.keyPipelineOneIn, !areWritesStopped, client.index >= options.load.readers,
+            Int.random(in: 0..<oneIn, using: &client.random) == 0
+        {
+            requests = client.pipeline.draw(in: self, using: &client.random)
+            (count, client.hasLongPipeline) = (0, true)
+        }
+        for _ in 0..<count { requests.append(deletes ? nextDelete(client) : nextCommand(client)) }
+        for (command, line) in requests {
             client.inFlight.append(command)
             CrashWatch.noteSent(command, in: self)
             text += line

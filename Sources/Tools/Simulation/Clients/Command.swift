@@ -18,6 +18,8 @@ struct Command {
         /// A meta get that gives the item another expiry.
         case metaGet(Int)
         case race(Int)
+        /// A request of a `KeyPipeline` for its key.
+        case step(KeyPipeline.Step, key: String)
     }
 
     var kind: Kind
@@ -33,6 +35,7 @@ struct Command {
         case .set(let key, _), .replace(let key, _): "r\(key)"
         case .increment(let key, _): "c\(key)"
         case .append(let key, _): "l\(key)"
+        case .step(let step, let key): step == .get ? nil : key
         default: quietKey.map { "r\($0)" }
         }
     }
@@ -47,6 +50,7 @@ struct Command {
         case .makeCounter(let key, _), .increment(let key, _): ["c\(key)"]
         case .makeList(let key, _), .append(let key, _), .readList(let key): ["l\(key)"]
         case .race(let race): ["w\(race)"]
+        case .step(_, let key): [key]
         case .flushAll: nil
         }
     }
@@ -67,7 +71,7 @@ struct Command {
 
     var answerForm: Answer.Form {
         switch kind {
-        case .get, .gets, .readList: .values
+        case .get, .gets, .readList, .step(.get, _): .values
         case .metaGet, .race: .meta
         default: .line
         }
@@ -75,7 +79,7 @@ struct Command {
 
     var isAdd: Bool {
         switch kind {
-        case .add, .makeCounter, .makeList: true
+        case .add, .makeCounter, .makeList, .step(.add, _): true
         default: false
         }
     }
@@ -83,7 +87,7 @@ struct Command {
     /// Whether it changes nothing, and follows no `noreply` write.
     var isPlainRead: Bool {
         switch kind {
-        case .get, .gets, .readList: prolonged == nil && quietKey == nil
+        case .get, .gets, .readList, .step(.get, _): prolonged == nil && quietKey == nil
         default: false
         }
     }
@@ -91,6 +95,7 @@ struct Command {
     var isWrite: Bool {
         switch kind {
         case .get, .gets, .readList, .metaGet, .race: false
+        case .step(let step, _): step != .get
         case .set, .compareAndSet, .add, .replace, .touch, .delete, .makeCounter, .increment, .makeList, .append,
             .flushAll:
             true

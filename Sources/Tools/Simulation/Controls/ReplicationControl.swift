@@ -269,6 +269,18 @@ package struct ReplicationControl: Sendable {
             breaks: .clientOrder,
             in: "nodes=3 replicas=1 clients=40 keys=4 values=2000 buffers=16384; run 1000"
         ),
+        ReplicationControl(
+            "checksPredecessors",
+            NodeRules(.without(\.checksPredecessors)),
+            breaks: .clientOrder,
+            in: "nodes=3 replicas=1 clients=12 keyPipelines=1; run 200; drain n2; run 1500"
+        ),
+        ReplicationControl(
+            "replicatesUnchangedOutcomes",
+            NodeRules(.without(\.replicatesUnchangedOutcomes)),
+            breaks: .clientOrder,
+            in: "nodes=3 replicas=1 clients=200 keyPipelines=1; run 60; cut n2 n1; run 25; crash n2; run 1500"
+        ),
         // The first requests are about as old as their slices' records of outcomes, so a retry of one may fail.
         ReplicationControl(
             "busyReplicasAreAwaited",

@@ -37,6 +37,8 @@ package struct Load: Hashable, Sendable {
     package var pauseMillisecondsMax: UInt64 = 20
     /// The most requests of the long pipelines that clients send now and then, half of them only deletes. Nil: none.
     package var pipelineCountMax: Int?
+    /// One in so many of a client's turns sends a `KeyPipeline`. Nil: none.
+    package var keyPipelineOneIn: Int?
     /// After so long without a reply a client closes its connection and carries on at any node. Nil: it waits.
     package var timeoutMilliseconds: UInt64?
     /// Nodes do not recognize the abandoned writes of clients that give up sooner.

@@ -177,7 +177,7 @@ extension Scenario {
     }
 
     /// Half of the seeds have gateways. A quarter have clients that give up and retry elsewhere, and half of those send
-    /// long pipelines.
+    /// long pipelines. Three quarters send pipelines for one key.
     private mutating func drawClientHabits(seed: UInt64) {
         var random = Xoshiro256(seed: seed ^ 0x6761_7465)
         if Bool.random(using: &random) { load.readers = 2 }
@@ -191,6 +191,7 @@ extension Scenario {
         if Int.random(in: 0..<(load.timeoutMilliseconds == nil ? 8 : 2), using: &random) == 0 {
             load.pipelineCountMax = 60
         }
+        if !KeyHash.mix(seed ^ 0x7069_7065).isMultiple(of: 4) { load.keyPipelineOneIn = 60 }
         guard Bool.random(using: &random) else { return }
         gateways = 2
         let milliseconds = UInt64.random(in: 50...3000, using: &random)

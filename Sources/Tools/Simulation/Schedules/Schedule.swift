@@ -13,7 +13,7 @@ package struct Schedule: Sendable {
     enum Option: String, CaseIterable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
-        case pipeline, fillDelay, forgetAfter, drawn, skew
+        case pipeline, keyPipelines, fillDelay, forgetAfter, drawn, skew
         case sessions, afterOutage
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
@@ -106,6 +106,7 @@ package struct Schedule: Sendable {
         if load.afterOutage != .auto { options.append("afterOutage=\(load.afterOutage.rawValue)") }
         if load.diesWithPower { options.append("diesWithPower=true") }
         if let count = load.pipelineCountMax { options.append("pipeline=\(count)") }
+        if let oneIn = load.keyPipelineOneIn { options.append("keyPipelines=\(oneIn)") }
         options += load.aside?.options ?? []
         options += load.disk?.options ?? []
         if scenario.racers != 0 { options.append("racers=\(scenario.racers)") }
@@ -222,6 +223,7 @@ package struct Schedule: Sendable {
         case .localReads: scenario.load.hasLocalReads = try flag()
         case .nodeLocalReads: scenario.load.hasNodeLocalReads = try flag()
         case .pipeline: scenario.load.pipelineCountMax = try count(1...10_000)
+        case .keyPipelines: scenario.load.keyPipelineOneIn = try count(1...10_000)
         case .sessions: scenario.load.hasSessions = try flag()
         case .afterOutage:
             guard let policy = OutagePolicy(rawValue: String(parts[1])) else {

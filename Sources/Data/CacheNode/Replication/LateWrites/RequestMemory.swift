@@ -76,10 +76,14 @@ struct RequestMemory: Sendable {
         links.append(Link(entry: entry, distance: UInt32(clamping: number - previous)))
     }
 
-    func find(_ requestID: UInt64, slice: Int) -> CarriedOut? {
-        var index = newest[slice - firstSlice] - firstNumber
-        while index >= 0, links[index].entry.request.requestID != requestID { index -= Int(links[index].distance) }
-        return index >= 0 ? links[index].entry.request : nil
+    /// - Parameter count: how many of the slice's latest entries are searched.
+    func find(_ requestID: UInt64, slice: Int, among count: Int = .max) -> CarriedOut? {
+        var (index, left) = (newest[slice - firstSlice] - firstNumber, count)
+        while index >= 0, left > 0 {
+            if links[index].entry.request.requestID == requestID { return links[index].entry.request }
+            (index, left) = (index - Int(links[index].distance), left - 1)
+        }
+        return nil
     }
 
     /// The places of a slice's entries in `links`, newest first.

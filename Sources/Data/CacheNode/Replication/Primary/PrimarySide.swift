@@ -129,6 +129,9 @@ struct PrimarySide: ~Copyable {
             // After a split brain, the other side empties the slices that have a newer version here.
             guard isReplicated || !core.peers.members.isEmpty, Self.addTombstoneIfMissing(write, of: frame, &core, now)
             else {
+                if frame.requestID != 0, frame.isNonIdempotent {
+                    Predecessors.noteUnchanged(frame, outcome.head, slice.number, &core, now)
+                }
                 return answer(outcome, to: frame, hash: write.hash, write.origin, &core, &turn)
             }
             change = .removed

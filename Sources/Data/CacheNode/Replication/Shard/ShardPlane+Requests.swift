@@ -124,6 +124,11 @@ extension ShardPlane {
         return served > epoch && core.configuration.rules.refusesLateWrites ? served : 0
     }
 
+    /// See `Predecessors.admit`.
+    mutating func hasExecutedPredecessor(of frame: RequestFrame, hash: UInt64, _ turn: inout Turn) -> Bool {
+        Predecessors.admit(frame, core.slice(ofKey: hash), &core, &turn)
+    }
+
     /// Nil if the request may go to `execute`.
     @inline(__always)
     func refusal(of frame: RequestFrame, hash: UInt64, _ context: Context) -> LateWrite? {

@@ -110,6 +110,8 @@ struct RefillMatcher: ~Copyable {
 
     var isDue: Bool { !actions.isEmpty }
 
+    func covers(_ key: UnsafeRawBufferPointer) -> Bool { isOn && prefixes.index(of: key) != nil }
+
     mutating func takeActions() -> [Action] { exchange(&actions, with: []) }
 
     // MARK: - Requests
