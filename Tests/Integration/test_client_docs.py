@@ -1,110 +1,251 @@
-"""Runs every snippet of docs/clients.md against a real cluster, with nothing changed but the addresses.
+"""Runs every snippet of docs/clients.md against real processes, with nothing changed but the addresses.
 
-A snippet's `=>` comments are the lines that it must print.
+A comment marks the lines that belong to one way to connect. Each way of each snippet becomes a program, which stores a
+value, prints it, deletes it and prints the miss.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import pathlib
 import re
 import subprocess
 import tempfile
+import textwrap
 import time
+from collections.abc import Callable
 
 import pymemcache.client.base
 
+import support
 from documents import TOP, Block, blocks
-from harness.nodes import Cluster
 from support import ClusterTest, reports
 from test_clients import ENVIRONMENT, GO, JAR, PYTHON
+from test_setup import Running, applications
 
 PAGE = "docs/clients.md"
 SNIPPET_SECONDS = 120
+WAYS = SOCKET, PORT, NODES = "socket", "port", "nodes"
 
-# By heading and language of the fence: the name of the snippet's file, and the command that runs it.
-RUNNERS = {
-    ("Rails", "ruby"): ("snippet.rb", ["/usr/bin/ruby"]),
-    ("Dalli", "ruby"): ("snippet.rb", ["/usr/bin/ruby"]),
-    ("Django", "python"): ("snippet.py", [PYTHON]),
-    ("pymemcache", "python"): ("snippet.py", [PYTHON]),
-    ("pylibmc", "python"): ("snippet.py", [PYTHON]),
-    ("python-memcached", "python"): ("snippet.py", [PYTHON]),
-    ("python-binary-memcached", "python"): ("snippet.py", [PYTHON]),
-    ("emcache", "python"): ("snippet.py", [str(ENVIRONMENT)]),
-    ("meta-memcache", "python"): ("snippet.py", [str(ENVIRONMENT)]),
-    ("PHP", "php"): ("snippet.php", ["/usr/bin/php"]),
-    ("Java", "java"): ("Main.java", ["/usr/bin/java", "-XX:TieredStopAtLevel=1", "-cp", JAR]),
-    ("Go", "go"): ("snippet.go", ["/usr/bin/go", "run"]),
-    ("Perl", "perl"): ("snippet.pl", ["/usr/bin/perl"]),
-    ("Command-line tools", "sh"): ("snippet.sh", ["/bin/sh", "-eu"]),
-}
-
+MARK = re.compile(rf" +(?:#|//) ((?:(?:{'|'.join(WAYS)})(?:, )?)+)$")
+SOCKET_PATH = "/run/henge-clients/shop/shop.client.sock"
+GATEWAY_PORT = "11221"
 # `cache2:11211` or `"cache2", 11211`. Without a digit it is the page's load balancer.
-ADDRESS = re.compile(r"""\bcache([123]?)(:|["'], )11211\b""")
+ADDRESS = r"""\bcache([123]?)(:|["'], )11211\b"""
 FENCE = re.compile(r"^[ \t>]*(?:```|~~~)", re.M)
 
+RAILS = """require 'rails'
+class Shop < Rails::Application
+BODY
+config.eager_load = false
+config.logger = Logger.new($stderr, level: :warn)
+end
+Shop.initialize!
+Dalli.logger = Rails.logger
+Rails.cache.write('greeting', 'hello', expires_in: 5.minutes)
+puts Rails.cache.read('greeting'), Rails.cache.delete('greeting'), Rails.cache.read('greeting').inspect
+"""
+DALLI = """require 'logger'
+BODY
+Dalli.logger = Logger.new($stderr)
+cache.set('greeting', 'hello', 300)
+puts cache.get('greeting'), cache.delete('greeting'), cache.get('greeting').inspect
+"""
+USE_IN_PYTHON = """
+cache.set("greeting", "hello", 300)
+print(cache.get("greeting"), cache.delete("greeting"), cache.get("greeting"))
+"""
+PLAIN = "IMPORTS\nBODY" + USE_IN_PYTHON
+DJANGO = f"""IMPORTS
+from django.conf import settings
+from django.core.cache import cache
+BODY
+settings.configure(CACHES=CACHES){USE_IN_PYTHON}"""
+PYMEMCACHE = f"""{PLAIN}plain.add("visitors", 0)
+print(plain.incr("visitors", 1), plain.delete("visitors"))
+"""
+EMCACHE = """import asyncio
+IMPORTS
+async def main():
+    BODY
+    await cache.set(b"greeting", b"hello", exptime=300)
+    print((await cache.get(b"greeting")).value)
+    await cache.delete(b"greeting")
+    print(await cache.get(b"greeting"))
+    await cache.close()
+asyncio.run(main())
+"""
+PHP = """<?php
+BODY
+$cache->set('greeting', 'hello', 300);
+echo $cache->get('greeting'), "\\n";
+var_dump($cache->delete('greeting'), $cache->get('greeting'));
+"""
+JAVA = """IMPORTS
+public class Main {
+    public static void main(String[] arguments) throws Exception {
+        BODY
+        cache.set("greeting", 300, "hello").get();
+        System.out.println(cache.get("greeting") + " " + cache.delete("greeting").get() + " " + cache.get("greeting"));
+        cache.shutdown();
+    }
+}
+"""
+GOLANG = """package main
+import "fmt"
+IMPORTS
+func main() {
+    BODY
+    fmt.Println(cache.Set(&memcache.Item{Key: "greeting", Value: []byte("hello"), Expiration: 300}))
+    item, _ := cache.Get("greeting")
+    fmt.Println(string(item.Value), cache.Delete("greeting"))
+}
+"""
+PERL = """use v5.36;
+BODY
+$cache->set('greeting', 'hello', 300) or die 'set failed';
+say $cache->get('greeting');
+$cache->delete('greeting') // die 'delete failed';
+say $cache->get('greeting') // 'miss';
+"""
+# Listings need a right that a gateway of `henge init` lacks.
+SHELL = """BODY
+[ -n "${CACHE_PASSWORD-}" ] || [ "$(memcdump $options)" = greeting ]
+memcrm $options greeting
+memcexist $options greeting || echo miss
+"""
 
-class Snippet(Block):
-    @property
-    def output(self) -> list[str]:
-        return re.findall(r"(?:#|//) => (.*)$", self.text, re.M)
 
-    def addressed_to(self, cluster: Cluster) -> str:
-        """The text with the cluster's addresses. The first node stands in for the load balancer."""
-
-        def address(match: re.Match[str]) -> str:
-            host, port = cluster.nodes[int(match[1] or 1) - 1].client
-            return f"{host}{match[2]}{port}"
-
-        return ADDRESS.sub(address, self.text)
+@dataclasses.dataclass(frozen=True)
+class Library:
+    file: str
+    command: list[str]
+    # The snippet's lines replace BODY, and those that begin with `import` or `from` replace IMPORTS.
+    program: str
+    output: str
+    # The page says why a library lacks a way.
+    ways: tuple[str, ...] = WAYS
 
 
-def snippets() -> list[Snippet]:
-    return [Snippet(block.heading, block.language, block.text) for block in blocks(PAGE)]
+LIBRARIES = {
+    "Rails": Library("snippet.rb", ["/usr/bin/ruby"], RAILS, "hello true nil"),
+    "Dalli": Library("snippet.rb", ["/usr/bin/ruby"], DALLI, "hello true nil"),
+    "Django": Library("snippet.py", [PYTHON], DJANGO, "hello True None"),
+    "pymemcache": Library("snippet.py", [PYTHON], PYMEMCACHE, "b'hello' True None 1 True", (SOCKET, NODES)),
+    "pylibmc": Library("snippet.py", [PYTHON], PLAIN, "hello True None"),
+    "python-memcached": Library("snippet.py", [PYTHON], PLAIN, "hello 1 None", (SOCKET, NODES)),
+    "python-binary-memcached": Library("snippet.py", [PYTHON], PLAIN, "hello True None"),
+    "emcache": Library("snippet.py", [str(ENVIRONMENT)], EMCACHE, "b'hello' None"),
+    "meta-memcache": Library("snippet.py", [str(ENVIRONMENT)], PLAIN, "hello True None"),
+    "PHP": Library("snippet.php", ["/usr/bin/php"], PHP, "hello bool(true) bool(false)"),
+    "Java": Library(
+        "Main.java", ["/usr/bin/java", "-XX:TieredStopAtLevel=1", "-cp", JAR], JAVA, "hello true null", (PORT, NODES)
+    ),
+    "Go": Library("snippet.go", ["/usr/bin/go", "run"], GOLANG, "<nil> hello <nil>", (SOCKET, NODES)),
+    "Perl": Library("snippet.pl", ["/usr/bin/perl"], PERL, "hello miss", (SOCKET, NODES)),
+    "Command-line tools": Library("snippet.sh", ["/bin/sh", "-eu"], SHELL, "hello miss"),
+}
 
 
-class ClientDocsTest(ClusterTest):
-    def test_every_block_of_the_clients_page_has_a_runner_and_shows_its_output(self) -> None:
-        page = (TOP / PAGE).read_text()
-        found = snippets()
-        self.assertEqual(len(FENCE.findall(page)), 2 * len(found), "a fenced block is not extracted as a snippet")
-        self.assertEqual({(snippet.heading, snippet.language) for snippet in found}, set(RUNNERS))
-        for snippet in found:
-            self.assertTrue(snippet.output, f"{snippet.heading}: no '=>' comment shows the output")
+def ways_of(line: str) -> list[str]:
+    mark = MARK.search(line)
+    return mark[1].split(", ") if mark else []
 
-    def test_every_snippet_of_the_clients_page_prints_what_its_comments_show(self) -> None:
-        cluster = self.cluster()
-        client = pymemcache.client.base.Client(cluster.nodes[0].client, timeout=10, default_noreply=False)
-        self.addCleanup(client.close)
-        times = []
-        for snippet in snippets():
-            with self.subTest(snippet.heading):
-                # The snippets share their keys.
-                self.assertTrue(client.flush_all())
-                began = time.monotonic()
-                done = self.run_snippet(snippet, cluster)
-                times.append(f"{snippet.heading} {time.monotonic() - began:.1f} s")
-                self.assertEqual(
-                    (done.returncode, done.stdout.splitlines()),
-                    (0, snippet.output),
-                    f"{snippet.heading}\n{done.stderr}",
-                )
-        reports.append(", ".join(times))
 
-    def run_snippet(self, snippet: Snippet, cluster: Cluster) -> subprocess.CompletedProcess[str]:
-        name, command = RUNNERS[snippet.heading, snippet.language]
+def lines_for(block: Block, way: str) -> list[str]:
+    """The lines that a reader keeps; none if the snippet does not show that way."""
+    lines = block.text.splitlines()
+    if not any(way in ways_of(line) for line in lines):
+        return []
+    return [line for line in lines if way in (ways_of(line) or WAYS)]
+
+
+def programs(way: str) -> list[tuple[str, str]]:
+    """The heading and the program of each snippet that shows this way."""
+    found = []
+    for block in blocks(PAGE):
+        if lines := lines_for(block, way):
+            imports = [line for line in lines if line.startswith(("import ", "from "))]
+            body = "\n".join(line for line in lines if line not in imports)
+            program = LIBRARIES[block.heading].program.replace("IMPORTS", "\n".join(imports))
+            before, indent, after = re.split(r"(?m)^( *)BODY", program)
+            found.append((block.heading, before + textwrap.indent(body, indent) + after))
+    return found
+
+
+class Snippets(ClusterTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.times: list[str] = []
+
+    def assert_works(
+        self, heading: str, program: str, address: str, actual: Callable[[re.Match[str]], str] | str, **variables: str
+    ) -> None:
+        """Runs the program with the `actual` address wherever the pattern `address` matches."""
+        self.assertRegex(program, address)
         # An address that is left as it is would send the snippet to a server that is not this test's.
-        self.assertRegex(snippet.text, ADDRESS)
-        self.assertNotIn("11211", ADDRESS.sub("", snippet.text), f"{snippet.heading}: an address is not recognized")
+        self.assertNotRegex(re.sub(address, "", program), r"112\d\d|/run/", f"{heading}: an address is not recognized")
+        program = re.sub(address, actual, program)
+        library, began = LIBRARIES[heading], time.monotonic()
         with tempfile.TemporaryDirectory(prefix="henge-client-docs-") as directory:
-            pathlib.Path(directory, name).write_text(snippet.addressed_to(cluster))
-            return subprocess.run(
-                [*command, name],
+            pathlib.Path(directory, library.file).write_text(program)
+            done = subprocess.run(
+                [*library.command, library.file],
                 cwd=directory,
-                env={**os.environ, **GO},
+                env={**os.environ, **GO, **variables},
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
                 timeout=SNIPPET_SECONDS,
             )
+        self.assertEqual((done.returncode, done.stdout.split()), (0, library.output.split()), f"{program}{done.stderr}")
+        self.times.append(f"{heading} {time.monotonic() - began:.1f} s")
+
+
+class ClientDocsTest(Snippets):
+    def test_every_block_of_the_clients_page_is_run_and_each_library_shows_its_ways(self) -> None:
+        found = blocks(PAGE)
+        self.assertEqual(len(FENCE.findall((TOP / PAGE).read_text())), 2 * len(found), "a block is not extracted")
+        self.assertEqual([block.heading for block in found if not any(lines_for(block, way) for way in WAYS)], [])
+        for way in WAYS:
+            expected = [heading for heading, library in LIBRARIES.items() if way in library.ways]
+            self.assertEqual([heading for heading, _ in programs(way)], expected, way)
+
+    def test_the_lines_for_nodes_work(self) -> None:
+        cluster = self.cluster()
+        client = pymemcache.client.base.Client(cluster.nodes[0].client, timeout=10, default_noreply=False)
+        self.addCleanup(client.close)
+
+        def address(match: re.Match[str]) -> str:
+            """The first node stands in for the load balancer."""
+            host, port = cluster.nodes[int(match[1] or 1) - 1].client
+            return f"{host}{match[2]}{port}"
+
+        for heading, program in programs(NODES):
+            with self.subTest(heading):
+                # The snippets share their keys.
+                self.assertTrue(client.flush_all())
+                self.assert_works(heading, program, ADDRESS, address)
+        reports.append(", ".join(self.times))
+
+
+class GatewayDocsTest(Snippets, Running):
+    @support.long
+    def test_the_lines_for_the_socket_and_the_port_work_at_a_gateway_of_henge_init(self) -> None:
+        shop = applications(self.init("--app", "shop", "--port", str(self.port)))["shop"]
+        self.set_up("node", "node")
+        self.set_up("shop", "web")
+        own = self.local("shop")
+        for way, documented, actual in (
+            (SOCKET, SOCKET_PATH, str(self.top / "web" / shop["socket"])),
+            (PORT, GATEWAY_PORT, shop["gateway"].partition(":")[2]),
+        ):
+            for heading, program in programs(way):
+                with self.subTest(heading, way=way):
+                    # Each snippet has to replace this value, and to delete the key in the application's tenant.
+                    self.assertEqual(own.set("greeting", "old"), "STORED")
+                    self.assert_works(heading, program, re.escape(documented), actual, CACHE_PASSWORD=shop["password"])
+                    # Django changes the key.
+                    self.assertEqual(own.get("greeting"), "old" if heading == "Django" else None)
+        reports.append(", ".join(self.times))

@@ -11,7 +11,8 @@ PATTERNS = {
     "packaging": "chart* containers package release",
     # These need the program of the previous release, or the present one as it is packaged.
     "upgrades": "*upgrade access cluster_settings compression memory_option watch",
-    "clients": "bridge* cache_aside* gateway* memcached_options near_cache noreply short_timeouts streams tenant* tls",
+    "clients": "bridge* cache_aside* client_docs gateway* memcached_options near_cache noreply short_timeouts streams "
+    "tenant* tls",
     "storage": "disk* flush_prefix hot_restart memory_report reservations saved_store stalled_restarts",
     "operations": "changed_files interim_process keys monitoring page readme runbooks setup* states terminal units",
     "load": "bench chaos* many scale",
