@@ -73,7 +73,7 @@ class FirstRunTest(unittest.TestCase):
     @support.long
     def test_readme_works_on_a_clean_debian_with_few_packages_and_no_service(self) -> None:
         packages, enabled, began = self.packages(), self.enabled(), time.monotonic()
-        (block,) = blocks("README.md", "Try it")
+        block, _ = blocks("README.md", "Try it")
         said = self.shell(f"git clone file:///home/user/henge.git; cd henge\n{block.text}")
         self.assertEqual(said.splitlines()[-1], "hello")
         added = self.packages() - packages

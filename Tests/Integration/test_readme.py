@@ -35,10 +35,11 @@ class ReadmeTest(ClusterTest):
 
     def test_readme_is_short_and_all_its_commands_are_run(self) -> None:
         self.assertLessEqual((TOP / "README.md").read_text().count("\n"), LINES_MAX)
-        self.assertEqual([(block.heading, block.language) for block in blocks("README.md")], [("Try it", "sh")])
+        found = [(block.heading, block.language) for block in blocks("README.md")]
+        self.assertEqual(found, [("Try it", "sh"), ("Try it", "console")])
 
     def test_readme_leads_to_an_answer(self) -> None:
-        (block,) = blocks("README.md", "Try it")
+        block, miss = blocks("README.md", "Try it")
         output = self.shell(block.text)
         self.assertIn("3 nodes are up", output)
         self.assertEqual(output.splitlines()[-1:], re.findall(r"# (\S+)$", block.text, re.M))
@@ -46,6 +47,9 @@ class ReadmeTest(ClusterTest):
             with socket.create_connection(("127.0.0.1", int(port)), 5) as client:
                 client.sendall(b"get greeting\r\n")
                 self.assertEqual(client.recv(100), b"VALUE greeting 0 5\r\nhello\r\nEND\r\n")
+        *commands, shown = miss.text.splitlines()
+        said = self.shell("\n".join(command.removeprefix("$ ") for command in commands))
+        self.assertEqual(re.sub(r"\d+", "0", said.strip()), re.sub(r"\d+", "0", shown))
         self.assertIn("already up", self.shell("cluster/up", 1))
         self.assertIn("the nodes are n1 n2 n3", self.shell("cluster/henge n4 status", 2))
         self.assertEqual(self.shell("cluster/down; cluster/down"), "stopped n1, n2, n3\nno cluster is up\n")
