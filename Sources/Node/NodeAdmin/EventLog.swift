@@ -51,7 +51,7 @@ package final class EventLog: Sendable {
             )
         case .loginsRefused(let count, let last):
             logger.warning(
-                "client authentication failed: wrong user name or password",
+                "client authentication failed: wrong user name or password, or a client that does not log in",
                 metadata: ["count": "\(count)", "last-from": "\(last)"]
             )
         case .pathChanged(let name, let relay):
