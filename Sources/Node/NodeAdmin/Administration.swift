@@ -92,7 +92,8 @@ package final class Administration: NodeAdministration {
             version: Release.version,
             ready: condition != nil && snapshot?.isReady == true,
             replicas: snapshot?.replicas ?? nodeSettings.replicas,
-            partition: snapshot.map { $0.isSafe ? "safe" : "available" } ?? nodeSettings.partition.rawValue,
+            partition: snapshot.flatMap { $0.clusterID == nil ? nil : $0.isSafe ? "safe" : "available" }
+                ?? nodeSettings.partition.rawValue,
             leader: snapshot?.logLeader,
             health: condition.map { HealthReport($0) },
             ring: RingSummary(
