@@ -21,7 +21,7 @@ extension Shard {
     /// Removes a tenant's items from a slice without tombstones. Tenant 0 stands for items without a tenant. `version`
     /// counts as a write's, so later writes get higher ones.
     ///
-    /// Unlike a flush of the whole slice this looks at each item at once.
+    /// Unlike a flush of the whole slice this looks at each item at once, unless the shard has none of the tenant.
     ///
     /// - Returns: how many items and tombstones the slice had.
     @discardableResult
@@ -31,11 +31,11 @@ extension Shard {
         row.pointee.newest = max(row.pointee.newest, version)
         items.compressor.noteFlush(of: tenant, version: version)
         let looked = Int(row.pointee.count) + Int(row.pointee.tombstones)
-        if row.pointee.count == 0 { return looked }
+        if row.pointee.count == 0 || (tenant != 0 && items.shares[tenant] == nil) { return looked }
         let walk = items.walk(slice)
         var next: UInt64? = 0
         while let from = next {
-            next = walk.page(from: from) { entries in
+            next = walk.page(from: from, isSorted: false) { entries in
                 for (hash, slot) in entries where !Slot.isTombstone(slot.pointee) {
                     if items.view(slot.pointee, hash).tenant != tenant { continue }
                     items.counters.flushed &+= 1

@@ -63,4 +63,51 @@ import Testing
         try cluster.settle([0, 1])
         #expect(cluster.request(0, .flush, []) == .pending)
     }
+
+    // MARK: - Tenants
+
+    private func flush(_ cluster: TestCluster, tenant: UInt32) -> FlushExecution {
+        let flush = SliceFlush(exptime: 0, tenant: tenant, cluster.now)
+        return cluster.change(0) { $0.flush(Keys.slice, flush, origin: Origin(worker: 0, link: 0, id: 0), &$1) }
+    }
+
+    @Test func `a tenant's flush is skipped once the replicas have the one before`() throws {
+        let cluster = try TestCluster.inSync(2)
+        #expect(flush(cluster, tenant: 7) == .awaitsReplicas)
+        #expect(flush(cluster, tenant: 7) == .awaitsReplicas)
+        try cluster.run()
+        #expect(flush(cluster, tenant: 7) == .done)
+        #expect(cluster.network.isEmpty)
+    }
+
+    /// `key` belongs to tenant 0.
+    @Test(arguments: [0, 7] as [UInt32])
+    func `only a tenant's own writes make its next flush necessary`(tenant: UInt32) throws {
+        let cluster = try TestCluster.inSync(2)
+        #expect(flush(cluster, tenant: tenant) == .awaitsReplicas)
+        try cluster.run()
+        cluster.request(0, .set, key, "new")
+        #expect(flush(cluster, tenant: tenant) == (tenant == 0 ? .awaitsReplicas : .done))
+        try cluster.run()
+        #expect(cluster.content(1).isEmpty == (tenant == 0))
+    }
+
+    @Test func `a tenant's flush stands neither for another tenant's nor for a whole one`() throws {
+        let cluster = try TestCluster.inSync(2)
+        for tenant in [7, 0] as [UInt32] {
+            #expect(flush(cluster, tenant: tenant) == .awaitsReplicas)
+            try cluster.run()
+        }
+        #expect(cluster.request(0, .flush, []) == .pending)
+    }
+
+    @Test func `a tenant's flush does not outlast its primary's service`() throws {
+        let cluster = try TestCluster.inSync(2)
+        #expect(flush(cluster, tenant: 0) == .awaitsReplicas)
+        try cluster.settle([1, 0])
+        cluster.request(1, .set, key, "new")
+        try cluster.settle([0, 1])
+        #expect(flush(cluster, tenant: 0) == .awaitsReplicas)
+        #expect(cluster.content(0).isEmpty)
+    }
 }

@@ -44,6 +44,8 @@ package struct ReplicationRules: RuleSet {
     package var replicatesAbsentDeletes = true
     /// A write that is refused because its key is missing removes that key at the replicas.
     package var replicatesRefusals = true
+    /// A tenant's flush is not skipped as repeated after a write of that tenant.
+    package var writesEndTenantFlushes = true
     /// A resync removes the items that the primary has evicted in the replica's absence.
     package var resyncRepeatsEvictions = true
     /// When a stream starts, a replica whose digest differs drops the items that its primary does not have.

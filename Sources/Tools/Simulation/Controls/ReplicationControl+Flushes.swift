@@ -1,6 +1,6 @@
 import ClusterCore
 
-// Controls of the rules for flushes by prefix. The clients only read after the flush, so that no write hides an old item.
+// Controls of the rules for flushes by prefix and by tenant. The clients only read after the flush, so that no write hides an old item.
 
 extension ReplicationControl {
     private static let onDisk = "values=600 disk=32 diskAfter=100"
@@ -53,6 +53,12 @@ extension ReplicationControl {
             in:
                 "nodes=3 clients=40 keys=200 timeout=100; pause n1; run 20; stopWrites; run 200; flushPrefix r; run 50; "
                 + "resume n1; run 700"
+        ),
+        ReplicationControl(
+            "writesEndTenantFlushes",
+            NodeRules(.without(\.writesEndTenantFlushes)),
+            breaks: .nothingStale,
+            in: "nodes=3 tenants=true; run 200; flushAll; run 500; stopWrites; run 100; flushAll; run 500"
         ),
     ]
 }

@@ -125,6 +125,7 @@ struct PrimarySide: ~Copyable {
         let (slice, now) = (core.slice(ofKey: write.hash), turn.now)
         let isReplicated = core.states.level(slice.local) == .replicated
         var change = write.change
+        lastFlushes.noteWrite(of: frame.key, slice.local, core)
         if change == .none {
             // After a split brain, the other side empties the slices that have a newer version here.
             guard isReplicated || !core.peers.members.isEmpty, Self.addTombstoneIfMissing(write, of: frame, &core, now)
@@ -238,8 +239,8 @@ struct PrimarySide: ~Copyable {
     }
 
     /// Whether an immediate flush of the slice would change nothing; see `LastFlushes`.
-    mutating func isFlushedEverywhere(_ slice: ShardSlice, _ core: borrowing ShardCore) -> Bool {
-        lastFlushes.isFlushedEverywhere(slice, core)
+    mutating func isFlushedEverywhere(_ slice: ShardSlice, tenant: UInt32?, _ core: borrowing ShardCore) -> Bool {
+        lastFlushes.isFlushedEverywhere(slice, tenant: tenant, core)
     }
 
     /// Carries out a flush that was admitted, and sends it to the replicas.
@@ -266,8 +267,8 @@ struct PrimarySide: ~Copyable {
             core.store.scheduleFlush(slice: slice.number, atUnixMilliseconds: due, deadline: deadline)
         } else {
             core.store.flushNow(slice.number, version: version)
-            lastFlushes.note(slice.local, version: version, core)
         }
+        defer { if rule == nil, due == nil { lastFlushes.note(slice, tenant: flush.tenant, version: version, core) } }
         guard core.states.level(slice.local) == .replicated else { return .done }
         let isAwaited = StreamedWrite(hash: 0, version: due ?? version).send(slice, &core, &turn) { store, buffer in
             if let rule {

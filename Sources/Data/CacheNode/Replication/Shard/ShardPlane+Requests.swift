@@ -144,9 +144,14 @@ extension ShardPlane {
             return .awaitsSweep
         }
         if features.delayFlush(slice, &core, &turn) { return .elsewhere }
-        let isRepeated = flush.exptime == 0 && primary.isFlushedEverywhere(slice, core)
+        let isRepeated = self.isRepeated(flush, in: number)
         let execution = isRepeated ? .done : primary.flush(slice, flush, origin, &core, &turn)
         features.didFlush(slice, flush, isRepeated: isRepeated, core, turn.context)
         return execution
+    }
+
+    /// Whether a flush would change nothing in the slice; see `LastFlushes`.
+    mutating func isRepeated(_ flush: SliceFlush, in slice: Int) -> Bool {
+        flush.exptime == 0 && primary.isFlushedEverywhere(core.slice(slice), tenant: flush.tenant, core)
     }
 }

@@ -132,7 +132,7 @@ private struct Flush<Tag> {
         let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
             let flush = scope.flush(in: shard, exptime: exptime, turn.now)
-            if flush.tenant != nil { looked = shard.itemCount(of: slice) }
+            if flush.tenant != nil, !shard.isRepeated(flush, in: slice) { looked = shard.itemCount(of: slice) }
             return shard.flush(slice, flush, origin: origin, &turn)
         }
         switch execution {
