@@ -269,6 +269,7 @@ enum FrameSamples {
         for kind in (1...10).filter({ $0 != 7 }) {
             all.append(entry(EntryFrame.Kind(rawValue: UInt8(kind)) ?? .stored, &random))
         }
+        all.append(entry(.joined, &random))
         return all
     }
 
@@ -409,6 +410,23 @@ enum FrameSamples {
         case .altered:
             buffer.appendInteger(version(&random))
             appendItem(to: &buffer, &random)
+        case .joined:
+            bytes(1...60, &random).withUnsafeBytes { bytes in
+                WireJoin(
+                    previousVersion: version(&random),
+                    previousBytes: Int.random(in: 0...1_000_000, using: &random),
+                    isPrepend: Bool.random(using: &random),
+                    item: WireItem(
+                        version: 9,
+                        unique: 8,
+                        expiry: 7,
+                        flags: 6,
+                        isTombstone: false,
+                        key: bytes,
+                        value: bytes
+                    )
+                ).append(to: &buffer)
+            }
         case .snapshotEnd:
             SliceVersions(
                 newest: version(&random),
@@ -453,6 +471,7 @@ func rewritten(_ kind: Frame.Kind, _ body: UnsafeRawBufferPointer) throws(Malfor
         case .altered:
             buffer.appendInteger(try reader.version())
             try WireItem(&reader).append(to: &buffer)
+        case .joined: try WireJoin(&reader).append(to: &buffer)
         case .snapshotEnd: try SliceVersions(&reader).append(to: &buffer)
         default: break
         }

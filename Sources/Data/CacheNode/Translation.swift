@@ -117,7 +117,8 @@ extension ItemView {
         value.withBytes { wire($0).append(to: &buffer) }
     }
 
-    private func wire(_ value: UnsafeRawBufferPointer) -> WireItem {
+    /// The item with other bytes as its value.
+    func wire(_ value: UnsafeRawBufferPointer) -> WireItem {
         WireItem(
             version: version,
             unique: unique,

@@ -162,6 +162,7 @@ private struct FrameFuzzer {
             case .altered:
                 _ = try reader.version()
                 _ = try WireItem(&reader)
+            case .joined: _ = try WireJoin(&reader)
             case .part: _ = try ResyncPart(&reader)
             case .snapshotEnd: _ = try SliceVersions(&reader)
             default: break

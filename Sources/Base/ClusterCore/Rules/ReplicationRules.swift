@@ -44,6 +44,10 @@ package struct ReplicationRules: RuleSet {
     package var replicatesAbsentDeletes = true
     /// A write that is refused because its key is missing removes that key at the replicas.
     package var replicatesRefusals = true
+    /// Below cluster version 6, an append or a prepend sends the whole value.
+    package var joinsAwaitVersion = true
+    /// A replica that lacks the value which an append extends fetches the result before it acknowledges.
+    package var joinsNeedPreviousValue = true
     /// A tenant's flush is not skipped as repeated after a write of that tenant.
     package var writesEndTenantFlushes = true
     /// A resync removes the items that the primary has evicted in the replica's absence.

@@ -133,7 +133,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes + reservations + flushes + localReads + reasons + apps
+        + votes + reservations + flushes + appends + localReads + reasons + apps
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

@@ -144,7 +144,7 @@ struct ShardDisk {
     @inline(never)
     func mustHold(_ entry: EntryFrame, isResumed: Bool, _ core: borrowing ShardCore, now: Instant) -> Bool {
         guard let disk = core.store.disk, core.configuration.rules.replicasWaitForDisk,
-            entry.kind == .stored || entry.kind == .part || entry.kind == .snapshot,
+            entry.kind == .stored || entry.kind == .joined || entry.kind == .part || entry.kind == .snapshot,
             entry.payload.count >= disk.configuration.itemBytesMin
         else { return false }
         return (!isResumed && !heldSlices.isEmpty) || disk.pressure(now: now) == .severe

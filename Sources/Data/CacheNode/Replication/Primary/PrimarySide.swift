@@ -16,6 +16,8 @@ struct PrimarySide: ~Copyable {
         let coordinator: PeerNumber
         /// Why the change is `removed`, if it is.
         var removal = RemovalReason.unknown
+        /// What an append or a prepend has extended, if the replicas get only the added bytes.
+        var base: JoinBase?
     }
 
     private let inPlace = InPlace()
@@ -90,8 +92,8 @@ struct PrimarySide: ~Copyable {
         let itemBytes = core.store.peek(hash: hash, key: frame.key, now: turn.now)?.value.count ?? 0
         if frame.returnsValue, !mayHoldReply(valueBytes: itemBytes, core) { return true }
         guard core.configuration.rules.boundsLinkBacklog else { return false }
-        // The entry of an append carries the whole item.
-        let entryBytes = frame.value.count + (frame.verb == .append || frame.verb == .prepend ? itemBytes : 0)
+        let sendsItem = frame.isJoin && JoinBase(of: frame, hash: hash, slice, core, turn.now) == nil
+        let entryBytes = frame.value.count + (sendsItem ? itemBytes : 0)
         if entryBytes > buffers.smallBytes, turn.backlog.isFull(limit: buffers.totalBacklogBytes) { return true }
         // Small writes have headroom, so that large ones do not stop them.
         let limit = buffers.entryBacklogBytes * (entryBytes > buffers.smallBytes ? 1 : 2)
@@ -154,6 +156,10 @@ struct PrimarySide: ~Copyable {
                 buffer.appendInteger(write.version)
                 buffer.append(frame.key)
                 return .removed
+            }
+            if let base = write.base {
+                base.append(item, of: frame, to: &buffer)
+                return .joined
             }
             guard case .altered(let before) = change else {
                 item.append(to: &buffer)

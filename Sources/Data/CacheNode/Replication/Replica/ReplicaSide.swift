@@ -224,8 +224,32 @@ struct ReplicaSide: ~Copyable {
             Self.refuse(delivery.stream, of: slice, delivery.target, &turn)
             return .done
         }
+        if entry.kind == .joined, try requestsWholeValue(of: entry, delivery, &core, &turn) { return .done }
         try apply(entry, slice, &features, &core, &turn)
         return entry.kind == .handOff ? .handedOff : nil
+    }
+
+    /// Leaves the stream if this node lacks the value that a `joined` entry extends, and returns whether it did. The watermark
+    /// stays valid, so the next resync needs only the changed keys.
+    @inline(never)
+    private mutating func requestsWholeValue(
+        of entry: EntryFrame,
+        _ delivery: Delivery,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) throws(MalformedBytes) -> Bool {
+        var reader = ByteReader(entry.payload)
+        let join = try ValueJoin(&reader, slice: entry.slice)
+        guard core.configuration.rules.joinsNeedPreviousValue, join.needsWholeValue(in: &core.store, now: turn.now)
+        else {
+            return false
+        }
+        let change = delivery.slice.beginChange()
+        replaceSource(change, with: nil)
+        change.state.keeper.leaveStream()
+        core.commit(change)
+        Self.refuse(delivery.stream, of: delivery.slice, delivery.target, &turn)
+        return true
     }
 
     @inline(__always)
@@ -260,7 +284,7 @@ struct ReplicaSide: ~Copyable {
     ) throws(MalformedBytes) {
         var reader = ByteReader(entry.payload)
         switch entry.kind {
-        case .stored, .removed, .altered, .flush, .flushTenant, .flushAt, .flushPrefix:
+        case .stored, .removed, .altered, .joined, .flush, .flushTenant, .flushAt, .flushPrefix:
             let (hash, version) = try Self.applyWrite(
                 entry.kind,
                 removal: entry.removal,
@@ -331,6 +355,10 @@ struct ReplicaSide: ~Copyable {
             guard Slice.index(of: hash) == number, !item.isTombstone, item.value.isEmpty else { throw MalformedBytes() }
             core.store.alter(item.view(hash: hash), from: before, now: now)
             return (hash, item.version)
+        case .joined:
+            let join = try ValueJoin(&reader, slice: number)
+            join.apply(to: &core.store, now: now)
+            return (join.item.hash, join.item.version)
         case .flush:
             let version = try reader.version()
             core.store.flushNow(number, version: version)

@@ -28,10 +28,12 @@ extension ShardPlane {
         case .skip: return primary.answer(frame.outcomeOfSkippedWrite, to: frame, hash: hash, origin, &core, &turn)
         }
         let version = primary.stamp(slice, core, now)
+        let base = frame.isJoin ? JoinBase(of: frame, hash: hash, slice, core, now) : nil
         let (decided, change) = core.store.apply(operation, version: version, now: now)
         features.didWrite(operation, of: frame, decided, change, &core, &turn)
         if case .miss = decided, change == .none { return answerMiss(frame, hash: hash, origin, &turn) }
         var write = PrimarySide.Write(hash: hash, version: version, change: change, origin: origin, coordinator: peer)
+        write.base = base
         if case .removed = change {
             write.removal = WriteRemovals.reason(of: frame, operation, decided, core, now)
             WriteRemovals.record(write.removal, hash: hash, key: frame.key, version: version, &core, now)
