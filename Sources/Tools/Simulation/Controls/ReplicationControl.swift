@@ -279,7 +279,7 @@ package struct ReplicationControl: Sendable {
             "replicatesUnchangedOutcomes",
             NodeRules(.without(\.replicatesUnchangedOutcomes)),
             breaks: .clientOrder,
-            in: "nodes=3 replicas=1 clients=90 keyPipelines=1 pauses=200; run 20; cut n2 n1; run 130; crash n2; run 1200"
+            in: "nodes=3 replicas=1 clients=0; linkRace lostResponses"
         ),
         // The first requests are about as old as their slices' records of outcomes, so a retry of one may fail.
         ReplicationControl(

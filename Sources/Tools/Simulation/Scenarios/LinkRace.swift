@@ -10,6 +10,8 @@ package enum LinkRace: String, CaseIterable, Sendable {
     case oneWay
     /// The link is the one between the log's leader and another node.
     case leader
+    /// n2 executes pipelines of n1, whose responses are lost, and crashes.
+    case lostResponses
     case relayCrashes
     case relayPauses
     /// A relay is paused with a call in it, and passes that on after a later call has come through another relay. The
@@ -41,6 +43,7 @@ struct LinkRaceScript {
         guard world.runningMembers.count >= 3 else { return world.fail(.setUp, "'linkRace' needs three running nodes") }
         world.log("race \(race)")
         expectPromptRequests()
+        if race == .lostResponses { return loseResponses() }
         world.cut(from: ends[0], to: ends[1])
         if race != .oneWay { world.cut(from: ends[1], to: ends[0]) }
         // A gateway notices a broken link only when it uses it.
@@ -55,6 +58,25 @@ struct LinkRaceScript {
         }
         world.settle(within: 60_000)
         expectPromptRequests()
+    }
+
+    /// The retry of a failed `add` must not succeed after the `delete` behind it.
+    private func loseResponses() {
+        guard let process = world.nodes[0].process else { return }
+        let names = (0..<60).map { "piped\($0)" }
+        TextClient(world, at: process).send(names.map { "ms \($0) 1\r\n1" }.joined(separator: "\r\n")).finish()
+        world.cut(from: 1, to: 0)
+        let clients = names.map { TextClient(world, at: process).send("add \($0) 0 0 1\r\n2\r\ndelete \($0)") }
+        world.run(milliseconds: 10)
+        world.crash(1)
+        world.heal()
+        for (name, client) in zip(names, clients) where client.finish().hasSuffix("DELETED\r\n") {
+            if TextClient(world, at: process).send("get \(name)").finish() != "END\r\n" {
+                world.fail("REORDERED: \(name) has the value of an add that was sent before its delete")
+            }
+        }
+        world.start(1)
+        world.settle(within: 60_000)
     }
 
     private var isAnEndBlamed: Bool {

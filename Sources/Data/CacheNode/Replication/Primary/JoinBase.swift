@@ -35,12 +35,13 @@ struct JoinBase {
         (version, valueBytes) = (item.version, item.value.count)
     }
 
+    /// Whether a request has stored this item with its own value added, and has not created another.
+    func isExtended(to result: ItemView, by frame: RequestFrame) -> Bool {
+        result.value.count == valueBytes + frame.value.count
+    }
+
     /// Encodes the payload of the `joined` entry for a request that has stored `result`.
     func append(_ result: ItemView, of frame: RequestFrame, to buffer: inout ByteBuffer) {
-        precondition(
-            result.value.count == valueBytes + frame.value.count,
-            "\(valueBytes) and \(frame.value.count) bytes were joined to \(result.value.count)"
-        )
         WireJoin(
             previousVersion: version,
             previousBytes: valueBytes,

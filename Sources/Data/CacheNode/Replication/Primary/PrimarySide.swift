@@ -157,7 +157,7 @@ struct PrimarySide: ~Copyable {
                 buffer.append(frame.key)
                 return .removed
             }
-            if let base = write.base {
+            if let base = write.base, base.isExtended(to: item, by: frame) {
                 base.append(item, of: frame, to: &buffer)
                 return .joined
             }
