@@ -9,6 +9,7 @@
     … --disk                     Henge with a disk tier, to which every item goes at once; see `demotions`
     … --compression              Henge with every value compressed
     … --through node             two nodes with two workers, of which the replica is asked; or `gateway`, before them
+    … --local-reads              what is asked with `--through` holds every key from its first read
     … --bridge PHASE             through a bridge in that phase
     … --generated 1000           so many conversations that are drawn from the seed, after the cases; see `drawing`
     … --seed S --sequence N      the N-th of them alone, as a failure names it
@@ -402,11 +403,16 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
     """The nodes that the options describe, and the address to ask."""
     arguments = ("--cache-aside", "*") if options.cache_aside else ()
     arguments += ("--cache-aside-observe", "*") if options.cache_aside_observe else ()
-    count = 2 if options.through else 1
-    with nodes.Cluster(options.henge, count, directory, seeds=count > 1, workers=count, arguments=arguments) as cluster:
+    local = ("--local-reads", "--local-reads-after", "0") if options.local_reads else ()
+    # A replica answers reads from its store, so a node with local reads needs two others that store the keys.
+    count = 3 if local and options.through == "node" else 2 if options.through else 1
+    workers = min(count, 2)
+    with nodes.Cluster(options.henge, count, directory, seeds=count > 1, workers=workers, arguments=arguments) as cluster:
         if options.through == "node":
-            # The cases use few keys. This makes the other node the primary of nearly all.
-            cluster.nodes[1].arguments = ("--weight", "100")
+            cluster.nodes[0].arguments = ("--near-min-item", "0", *local) if local else ()
+            # The cases use few keys. This makes the other nodes the primaries of nearly all.
+            for node in cluster.nodes[1:]:
+                node.arguments = ("--weight", "100")
         for node in cluster.nodes if options.disk else ():
             disk.add(node, "256M", *disk.PATIENT, forced=True)
         for node in cluster.nodes if options.compression else ():
@@ -421,7 +427,6 @@ def serving(options: argparse.Namespace, directory: pathlib.Path) -> Iterator[tu
             cache_aside.wait_observed(cluster, "*")
         if options.through == "gateway":
             # Values of every size go through the near cache.
-            local = ("--local-reads", "--local-reads-after", "0") if options.local_reads else ()
             with Gateway(cluster, arguments=("--near-min-item", "0", *local)) as gateway:
                 yield cluster, gateway.client
         elif options.bridge:
@@ -444,7 +449,7 @@ def main() -> int:
     parser.add_argument("--disk", action="store_true", help="Henge with all items on disk")
     parser.add_argument("--compression", action="store_true", help="Henge with every value compressed")
     parser.add_argument("--through", choices=("node", "gateway"), help="two nodes, and what is asked")
-    parser.add_argument("--local-reads", action="store_true", help="the gateway holds every key from its first read")
+    parser.add_argument("--local-reads", action="store_true", help="what is asked holds every key from its first read")
     parser.add_argument("--bridge", choices=bridges.STEPS, help="through a bridge in this phase")
     parser.add_argument("--seed", type=int, default=None, help="repeats the cuts of an earlier run")
     parser.add_argument("--case", default="", help="only cases whose file and name contain this")
@@ -462,8 +467,8 @@ def main() -> int:
     given["--cache-aside-observe"] = options.cache_aside_observe
     given["--compression"] = options.compression
     given["--local-reads"] = options.local_reads
-    if options.local_reads and options.through != "gateway":
-        parser.error("--local-reads needs --through gateway")
+    if options.local_reads and not options.through:
+        parser.error("--local-reads needs --through")
     flags = [flag for flag, is_given in given.items() if is_given]
     if flags and options.self_check:
         parser.error(f"{flags[0]} needs --henge")
@@ -502,7 +507,8 @@ def main() -> int:
                     print(f"{compressed:.0f} values were compressed")
                     comparison.count("compression", "" if compressed else "no value was compressed")
                 if options.local_reads:
-                    local = sum(cluster.metrics(name)["henge_gateway_local_reads_total"] for name in cluster.clients())
+                    metric = "henge_local_reads_total" if options.through == "node" else "henge_gateway_local_reads_total"
+                    local = sum(cluster.metrics(name).get(metric, 0) for name in cluster.clients())
                     print(f"{local:.0f} reads were local")
                     comparison.count("local reads", "" if local else "no read was local")
                 if demotions:

@@ -143,9 +143,17 @@ class LocalReadsTest(Gateways):
     @support.long
     @support.quiet
     def test_a_gateway_that_holds_every_key_gives_the_replies_of_memcached(self) -> None:
+        self.conform("gateway")
+
+    @support.long
+    @support.quiet
+    def test_a_node_that_holds_every_key_gives_the_replies_of_memcached(self) -> None:
+        self.conform("node")
+
+    def conform(self, through: str) -> None:
         command = ["setpriv", "--pdeathsig", "INT", sys.executable, TOP / "Tests/Conformance/run.py"]
         command += ["--henge", support.henge, "--seed", str(support.seed)]
-        command += ["--through", "gateway", "--local-reads", "--generated", "1000"]
+        command += ["--through", through, "--local-reads", "--generated", "1000"]
         done = subprocess.run(command, capture_output=True, text=True, timeout=1800)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         support.reports.extend(line.strip() for line in done.stdout.splitlines()[-2:])
