@@ -85,6 +85,12 @@ class EvictionCheckerTest(unittest.TestCase):
         self.assert_misses({Miss.EVICTED: 1})
         self.assertEqual(self.checker.losses(), [])
 
+    def test_a_miss_is_no_loss_if_a_write_prevents_its_explanation(self) -> None:
+        self.checker = EvictionChecker(["k"], lambda: self.now, was_evicted=lambda _: not self.set())
+        self.read(self.set())
+        self.read(None)
+        self.assert_misses({Miss.EVICTED: 1})
+
     def test_a_loss_is_described_until_the_value_returns(self) -> None:
         value = self.set()
         self.read(value)
@@ -273,9 +279,14 @@ class RunTest(unittest.TestCase):
 
     @support.long
     @support.quiet
+    def test_a_minute_of_chaos_with_local_reads_returns_no_stale_value(self) -> None:
+        self.chaos("--minutes", "1", "--local-reads", "--pace", "0.5")
+
+    @support.long
+    @support.quiet
     def test_hot_restarts_delete_no_counter_and_return_no_wrong_result(self) -> None:
         summary = self.chaos("--minutes", "0.3", kinds=(Kind.HOT_RESTART,))
-        for name in ("conditional", "increments", "noreply"):
+        for name in ("conditional", "increments", "noreply", "pipelined"):
             self.assertRegex(summary, re.compile(rf"^{name} +[1-9]", re.M))
 
     # A flood saturates the cores.

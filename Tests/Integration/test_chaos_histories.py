@@ -9,7 +9,7 @@ import unittest
 import unittest.mock
 
 import support
-from harness import chaos_scripts, nodes
+from harness import chaos_pipelines, chaos_scripts, nodes
 from harness.chaos_history import Operation, Outcome
 from harness.chaos_history_checker import HistoryChecker
 from harness.chaos_history_rules import counter_violations, item_violations
@@ -177,7 +177,7 @@ class Cache(socketserver.ThreadingTCPServer):
 
     def execute(self, command: str, key: str, words: list[str], data: str) -> str:
         old = self.items.get(key)
-        if command == "gets":
+        if command in ("get", "gets"):
             return "END" if old is None else f"VALUE {key} 0 {len(old)} {hash(old) % 2**64}\r\n{old}\r\nEND"
         if old is None and command not in ("set", "add"):
             return "NOT_STORED" if command in ("replace", "append") else "NOT_FOUND"
@@ -191,6 +191,8 @@ class Cache(socketserver.ThreadingTCPServer):
         if command == "incr":
             self.items[key] = str(int(old) + int(words[0]) * (2 if self.fault == "incr" else 1))
             return self.items[key]
+        if command == self.fault == "append":
+            data *= 2
         self.items[key] = old + data if command == "append" else data
         return "STORED"
 
@@ -214,6 +216,7 @@ class ScriptsTest(unittest.TestCase):
             pass
 
         checker = HistoryChecker()
+        self.enterContext(unittest.mock.patch.object(chaos_pipelines, "PAUSE_SECONDS", 0))
         with Cache(fault) as cache, unittest.mock.patch.object(chaos_scripts, "_pause", no_pause):
             threading.Thread(target=cache.serve_forever, args=(0.01,)).start()
             try:
@@ -226,10 +229,10 @@ class ScriptsTest(unittest.TestCase):
     @support.long
     def test_a_correct_server_passes(self) -> None:
         def is_enough(checker: HistoryChecker) -> bool:
-            return all(checker.counts()[name] > 50 for name in ("conditional", "increments", "noreply"))
+            return all(checker.counts()[name] > 50 for name in ("conditional", "increments", "noreply", "pipelined"))
 
         checker = self.run_scripts("", list(Clients), is_enough)
-        self.assertEqual((checker.violations, checker.counts()["counters lost"]), ([], 0))
+        self.assertEqual((checker.violations, checker.counts()["counters lost"], checker.lost), ([], 0, 0))
 
     @support.long
     def test_each_faulty_server_is_found(self) -> None:
@@ -238,6 +241,8 @@ class ScriptsTest(unittest.TestCase):
             ("incr", Clients.NOREPLY, "counted 2 times"),
             ("cas", Clients.CONDITIONAL, "two winners"),
             ("replace", Clients.CONDITIONAL, "returned after replace"),
+            ("incr", Clients.PIPELINES, "a count of"),
+            ("append", Clients.PIPELINES, "applied twice"),
         ):
             checker = self.run_scripts(fault, [clients], lambda each, reason=reason: reason in str(each.violations))
             self.assertGreater(checker.wrong, 0)

@@ -3,7 +3,8 @@
 The faults are kills, pauses, partitions, floods of large writes, plain and hot restarts, joins and drains. Each
 begins when the cluster has recovered from the one before. The nodes run in network namespaces, so this needs root.
 
-Besides sets, deletes and gets, clients use conditional writes, counters and noreply, and check their results.
+Besides sets, deletes and gets, clients use conditional writes, counters, noreply and deep pipelines, and check
+their results.
 
 Exits with 1 if Henge returned a stale value or a wrong result, or exceeded a limit on lost items, false misses or
 errors. Exits with 2 if the run could not be completed. With --disk, too much memory is a failure too, and a run whose
@@ -60,7 +61,7 @@ class Run:
     def __init__(self, target: Target, generator: Generator, record: Record, application: Application | None):
         self._target, self._generator, self._record = target, generator, record
         self._checker = EvictionChecker(chaos_load.KEYS, was_evicted=target.was_evicted)
-        self._histories = HistoryChecker()
+        self._histories = HistoryChecker(target.was_evicted)
         self._memory = MemoryWatch(target.process_ids)
         self._application = application
         self._reads_locally = (use := target.gateway_use()) is not None and use.local_share is not None
@@ -69,13 +70,14 @@ class Run:
         self._began = 0.0
         record.title, record.memory_bytes = target.title, target.memory_bytes
 
-    def run(self, seconds: float, kinds: list[Kind], clients: list[Clients]) -> None:
+    def run(self, seconds: float, kinds: list[Kind], clients: list[Clients], pace: float) -> None:
         target, seed = self._target, self._record.seed
         profile = Profile.for_gateways() if target.gateway_use() else Profile.for_memory()
         if self._reads_locally:
             profile = Profile.for_local_reads()
         if target.disk_use():
             profile = Profile.for_disk(target.memory_bytes)
+        profile = profile.at_pace(pace)
         everywhere = target.clients(*NODES)
         FullCache(self._generator, target.capacity_bytes, seed=seed).fill(target.clients(), 1.5)
         chaos_load.store_first_values(self._checker, target.clients(), profile, seed)
@@ -86,7 +88,7 @@ class Run:
             with (
                 self._memory.running(),
                 chaos_load.checked_load(self._checker, everywhere, profile, target.memory_bytes, seed) as running,
-                scripted_load(self._histories, clients, everywhere, self._now, seed),
+                scripted_load(self._histories, clients, everywhere, self._now, seed, pace),
                 self._application.running(everywhere, seed) if self._application else contextlib.nullcontext(),
                 periodically(SAMPLE_SECONDS, lambda: self._sample(running)),
             ):
@@ -139,10 +141,10 @@ class Run:
             writes=checker.acknowledgements,
             stale=checker.stale + (self._application.stale if self._application else 0),
             wrong=checker.foreign + self._histories.wrong,
-            lost=checker.misses[Miss.LOST],
+            lost=checker.misses[Miss.LOST] + self._histories.lost,
             evicted=checker.misses[Miss.EVICTED],
             errors=counts.errors - self._cut_off_errors,
-            false_misses=checker.misses[Miss.FALSE],
+            false_misses=checker.misses[Miss.FALSE] + self._histories.false_misses,
             cut_off=checker.misses[Miss.CUT_OFF] + self._cut_off_errors,
             longest_seconds=running.take_longest(),
             resident_bytes=self._memory.current_bytes,
@@ -156,7 +158,8 @@ class Run:
         if self._application:
             record.counters |= self._application.counts
             record.violations += self._application.violations
-        record.losses = [f"lost at {at - self._began:.2f} s: {text}" for at, text in checker.losses()]
+        losses = [(at - self._began, text) for at, text in checker.losses()] + self._histories.losses
+        record.losses = [f"lost at {at:.2f} s: {text}" for at, text in sorted(losses)]
 
 
 def choices(kind: type[Choice], text: str) -> list[Choice]:
@@ -202,6 +205,9 @@ def parse() -> argparse.Namespace:
         help=f"leave these clients out, with commas: {', '.join(each.value for each in Clients)} (none)",
     )
     parser.add_argument(
+        "--pace", type=float, default=1, metavar="X", help="multiplies the rate of the clients, but not of a flood (1)"
+    )
+    parser.add_argument(
         "--memory", metavar="SIZE", help=f"memory of each node, such as 2G ({MEMORY}; {DISK_MEMORY} with --disk)"
     )
     parser.add_argument("--workers", type=int, default=1, metavar="N", help="worker threads of each node (1)")
@@ -220,6 +226,8 @@ def parse() -> argparse.Namespace:
         parser.error("--seed is from 0 to 2^63 - 1")
     if not 0 < options.minutes < math.inf:
         parser.error("--minutes is above 0")
+    if not 0.01 <= options.pace <= 10:
+        parser.error("--pace is from 0.01 to 10")
     if options.gateways and options.against != "henge":
         parser.error("--gateways needs --against henge")
     if options.local_reads and (options.against != "henge" or options.disk):
@@ -274,7 +282,7 @@ def main() -> int:
     try:
         with started as target:
             run = Run(target, Generator(options.programs), record, Application() if options.cache_aside else None)
-            run.run(options.minutes * 60, options.faults, clients)
+            run.run(options.minutes * 60, options.faults, clients, options.pace)
     except KeyboardInterrupt:
         record.problem = "interrupted"
     except (ClusterError, NamespacesRefused, OSError, subprocess.SubprocessError) as problem:

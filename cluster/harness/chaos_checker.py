@@ -100,8 +100,8 @@ class EvictionChecker(Checker):
                 is_new = history.miss is None
                 self._miss(key, history, before, where)
                 is_suspect = is_new and history.miss is Miss.LOST
-        # Outside the lock, because it waits for a server.
-        if is_suspect and self._was_evicted(key):
+        # Outside the lock, because it waits for a server. A write meanwhile leaves no reason to find.
+        if is_suspect and (self._was_evicted(key) or self.records[key].issued != before.number):
             with self._counting:
                 self._recount(history, Miss.EVICTED)
         return verdict

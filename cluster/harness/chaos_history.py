@@ -14,6 +14,7 @@ from .checker import AFTERMATH_SECONDS
 
 # Commands that replace the whole value.
 STORES = ("set", "add", "replace", "cas")
+READS = ("get", "gets")
 
 
 class Outcome(enum.Enum):
@@ -41,7 +42,7 @@ class Operation:
     node: str = ""
 
     def __str__(self) -> str:
-        name = self.command if self.command in ("gets", "delete") else f"{self.command} {self.number}"
+        name = self.command if self.command in (*READS, "delete") else f"{self.command} {self.number}"
         value = "" if self.value is None else f", {self.value!r}"
         return f"{name} at {self.node} from {self.began:.3f} to {self.ended:.3f} s ({self.outcome.value}{value})"
 
@@ -58,7 +59,7 @@ class Operation:
         """A read that misses proves nothing: a node may always answer one with a miss."""
         if self.command == "delete":
             return self.is_answered
-        return self.outcome is Outcome.MISSING and self.command != "gets"
+        return self.outcome is Outcome.MISSING and self.command not in READS
 
     def precedes(self, later: Operation) -> bool:
         """Whether this one cannot have taken effect after `later`, which must be a write if this one has no reply."""

@@ -4,13 +4,20 @@ from __future__ import annotations
 
 import dataclasses
 import math
+from collections.abc import Callable
 
-from .chaos_checker import RECENT_SECONDS
-from .chaos_history import Outcome
+from . import chaos_pipeline_rules
+from .chaos_checker import LOSSES_DESCRIBED_MAX, RECENT_SECONDS
+from .chaos_history import READS, Outcome
 from .chaos_history_rules import History, counter_loss, counter_violations, item_violations
 from .chaos_series import Kind
 
 VIOLATIONS_DESCRIBED_MAX = 50
+PIPELINED = "pipelined"
+# No read of a pipeline that is answered this soon has timed out.
+PROMPT_SECONDS = 0.5
+# These can cut a machine's clients off from the cluster.
+_ISOLATING = {Kind.PARTITION, Kind.KILL, Kind.PAUSE}
 
 
 @dataclasses.dataclass
@@ -23,12 +30,16 @@ class _Fault:
 class HistoryChecker:
     """One thread reports the faults and reads the results, and another passes the histories."""
 
-    def __init__(self) -> None:
+    def __init__(self, was_evicted: Callable[[str], bool] = lambda _: False) -> None:
+        self.was_evicted = was_evicted
         # Keys with a wrong result, and the first such result of each of the first keys.
         self.wrong = 0
         self.violations: list[str] = []
+        # Of pipelined keys. `losses` has the time and a description of the first lost items.
+        self.lost = self.false_misses = 0
+        self.losses: list[tuple[float, str]] = []
         self._faults: list[_Fault] = []
-        self._counts = dict.fromkeys(("conditional", "increments", "noreply", "unknown", "counters lost"), 0)
+        self._counts = dict.fromkeys(("conditional", "increments", "noreply", PIPELINED, "unknown", "counters lost"), 0)
 
     def counts(self) -> dict[str, int]:
         return dict(self._counts)
@@ -52,6 +63,22 @@ class HistoryChecker:
             at_loss, in_life = self._kinds(hit.began, miss.ended), self._kinds(history[0].began, miss.ended)
             if at_loss == in_life == {Kind.HOT_RESTART} and miss.ended - hit.began <= RECENT_SECONDS:
                 found.append(f"a hot restart deleted a counter between {hit} and {miss}")
+        self._note(key, history, found)
+
+    def check_pipelined(self, key: str, history: History, *, is_counter: bool) -> None:
+        found = list(chaos_pipeline_rules.order_violations(history, is_counter=is_counter))
+        for proof, miss in chaos_pipeline_rules.false_misses(history):
+            if proof.began == miss.began and miss.ended - miss.began < PROMPT_SECONDS:
+                found.append(f"a read did not see the earlier {proof}: {miss}")
+            elif not self._kinds(miss.began, miss.ended) & _ISOLATING:
+                self.false_misses += 1
+        for proof, miss in chaos_pipeline_rules.losses(history):
+            # A flood can evict an item within a pipeline, whose later writes leave no reason to ask for.
+            if Kind.FLOOD not in self._kinds(proof.began, miss.ended):
+                self.lost += 1
+                if len(self.losses) < LOSSES_DESCRIBED_MAX:
+                    self.losses.append((miss.ended, f"{key} between {proof} and {miss}"))
+        self._counts[PIPELINED] += sum(each.is_answered and each.command not in READS for each in history)
         self._note(key, history, found)
 
     def _kinds(self, began: float, ended: float) -> set[Kind]:

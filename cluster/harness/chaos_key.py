@@ -23,7 +23,7 @@ from .load import AVOID_SECONDS, RETRY_SECONDS
 
 # How long a client with `noreply` computes between its read and its write.
 RENDER_SECONDS = 0.01
-_HIT = re.compile(r"VALUE \S+ \d+ \d+ (\d+)\r\n(.*)\r\nEND", re.S)
+_HIT = re.compile(r"VALUE \S+ \d+ \d+ ?(\d*)\r\n(.*)\r\nEND", re.S)
 _OUTCOMES = {
     "STORED": Outcome.DONE,
     "DELETED": Outcome.DONE,
@@ -34,6 +34,18 @@ _OUTCOMES = {
 }
 
 
+def parse_reply(command: str, reply: str) -> tuple[Outcome, str | None]:
+    """The outcome, and the value that a read or an `incr` returned."""
+    if hit := _HIT.fullmatch(reply):
+        # memcached may pad a counter with spaces.
+        return Outcome.DONE, hit[2].rstrip(" ")
+    if command == "incr" and reply.isdecimal():
+        return Outcome.DONE, reply
+    if command == "add" and reply == "NOT_STORED":
+        return Outcome.EXISTS, None
+    return _OUTCOMES.get(reply, Outcome.UNKNOWN), None
+
+
 @dataclasses.dataclass(frozen=True)
 class Connection:
     node: str
@@ -42,12 +54,15 @@ class Connection:
     async def send(self, request: str) -> None:
         await asyncio.get_running_loop().sock_sendall(self.socket, f"{request}\r\n".encode())
 
+    async def receive_some(self) -> bytes:
+        if not (data := await asyncio.get_running_loop().sock_recv(self.socket, 4096)):
+            raise ConnectionResetError
+        return data
+
     async def receive(self) -> str:
         reply = b""
         while not reply.endswith(b"\r\nEND\r\n" if reply.startswith(b"VALUE ") else b"\r\n"):
-            if not (more := await asyncio.get_running_loop().sock_recv(self.socket, 4096)):
-                raise ConnectionResetError
-            reply += more
+            reply += await self.receive_some()
         return reply[:-2].decode(errors="backslashreplace")
 
 
@@ -160,10 +175,4 @@ class Key:
     def _parse(self, command: str, reply: str) -> tuple[Outcome, str | None]:
         if hit := _HIT.fullmatch(reply):
             self._read = hit[2], hit[1]
-            # memcached may pad a counter with spaces.
-            return Outcome.DONE, hit[2].rstrip(" ")
-        if command == "incr" and reply.isdecimal():
-            return Outcome.DONE, reply
-        if command == "add" and reply == "NOT_STORED":
-            return Outcome.EXISTS, None
-        return _OUTCOMES.get(reply, Outcome.UNKNOWN), None
+        return parse_reply(command, reply)

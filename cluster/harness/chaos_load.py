@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import itertools
+import math
 import random
 from collections.abc import Iterator
 
@@ -19,6 +20,7 @@ KEYS = [f"chaos:{index}" for index in range(10_000)]
 THREADS = 8
 MIX = load.Mix(sets=0.3, deletes=0.03)
 BATCH = 32
+BURST_MAX = 8
 # Limits the load to about 20,000 reads a second, which leaves most of two cores to the servers.
 PAUSE_SECONDS = 0.006
 # The time in which the new items add up to the memory of one node.
@@ -36,6 +38,12 @@ class Profile:
     batch: int
     pause_seconds: float
     mix: load.Mix = dataclasses.field(default_factory=lambda: MIX)
+    burst: int = 1
+
+    def at_pace(self, pace: float) -> Profile:
+        """A slower load comes in bursts, because a gateway's leases end during a long pause."""
+        burst = min(BURST_MAX, math.ceil(1 / pace))
+        return dataclasses.replace(self, burst=burst, pause_seconds=self.pause_seconds * burst / pace)
 
     @staticmethod
     def for_memory() -> Profile:
@@ -102,6 +110,7 @@ def checked_load(
         threads=THREADS,
         mix=profile.mix,
         pause=profile.pause_seconds,
+        burst=profile.burst,
         batch=profile.batch,
         sticky=True,
         popularity=profile.popularity,

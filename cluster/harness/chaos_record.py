@@ -165,7 +165,7 @@ class Record:
             ("stale", f"{total.stale:,}"),
             ("wrong", f"{total.wrong:,}"),
             ("lost", f"{total.lost:,} (missing within {RECENT_SECONDS:g} s of a hit on the same value)"),
-            ("evicted", f"{total.evicted:,} (missing without such a hit)"),
+            ("evicted", f"{total.evicted:,} (missing without such a hit, or explained by 'henge key')"),
             ("false misses", f"{total.false_misses:,} (the value was returned again later)"),
             ("errors", f"{total.errors:,} (error replies and timeouts)"),
             ("cut off", f"{total.cut_off:,} (misses and errors behind a partition)"),

@@ -1,4 +1,4 @@
-"""The clients of a chaos run that use conditional writes, counters and `noreply`.
+"""The clients of a chaos run that use conditional writes, counters, `noreply` and pipelines.
 
 Each runs a short script on a new key, has the key's history checked, and starts again. A write with an unknown outcome
 therefore weakens the checks of one key only.
@@ -11,11 +11,13 @@ import contextlib
 import dataclasses
 import enum
 import itertools
+import math
 import random
 from collections.abc import Awaitable, Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
+from . import chaos_pipelines
 from .chaos_history import Outcome
 from .chaos_history_checker import HistoryChecker
 from .chaos_key import Key, Pool
@@ -33,6 +35,7 @@ class Clients(enum.Enum):
     CONDITIONAL = "conditional"
     COUNTERS = "counters"
     NOREPLY = "noreply"
+    PIPELINES = "pipelines"
 
 
 async def _pause(key: Key, longest: float = STEP_SECONDS) -> None:
@@ -120,9 +123,17 @@ _START_SECONDS = 0.05
 
 @contextlib.contextmanager
 def scripted_load(
-    checker: HistoryChecker, clients: Collection[Clients], addresses: Addresses, now: Callable[[], float], seed: int
+    checker: HistoryChecker,
+    clients: Collection[Clients],
+    addresses: Addresses,
+    now: Callable[[], float],
+    seed: int,
+    pace: float = 1.0,
 ) -> Iterator[None]:
-    """Runs the scripts of `clients` in a thread. The end of the block checks the unfinished histories too."""
+    """Runs the scripts of `clients` in a thread. The end of the block checks the unfinished histories too.
+
+    `pace` multiplies the number of copies.
+    """
     pool, numbers, stopping = Pool(addresses, now), itertools.count(), Event()
 
     async def repeat(script: _Script, copy: int) -> None:
@@ -137,10 +148,20 @@ def scripted_load(
                 check(key.name, key.history)
             await _pause(key)
 
+    async def send_pipelines(copy: int) -> None:
+        client = chaos_pipelines.PipeliningClient(checker, pool, random.Random(f"{seed} pipelines {copy}"), now)
+        while not stopping.is_set():
+            await client.run(f"pipeline:{next(numbers)}")
+
+    def copies(count: int) -> range:
+        return range(math.ceil(count * pace))
+
     async def run() -> None:
         async with asyncio.TaskGroup() as group:
             scripts = [script for script in _SCRIPTS if script.clients in clients]
-            tasks = [group.create_task(repeat(script, copy)) for script in scripts for copy in range(script.copies)]
+            tasks = [group.create_task(repeat(script, copy)) for script in scripts for copy in copies(script.copies)]
+            if Clients.PIPELINES in clients:
+                tasks += [group.create_task(send_pipelines(copy)) for copy in copies(chaos_pipelines.COPIES)]
             while not stopping.is_set():
                 await asyncio.sleep(0.1)
             for task in tasks:

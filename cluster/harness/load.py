@@ -148,7 +148,8 @@ class Worker:
     def _run(self) -> None:
         try:
             while not self.load.stopping.is_set():
-                self.step()
+                for _ in range(self.load.burst):
+                    self.step()
                 if self.load.pause:
                     time.sleep(self.load.pause)
         except Exception as problem:  # a fault of the load itself must fail the run, not end a thread silently
@@ -181,8 +182,8 @@ class Worker:
 class Load:
     """A running load. A context: entering starts the threads, leaving stops and joins them.
 
-    Each read asks for up to `batch` keys. `sticky` is as for `Session`. Key numbers and value sizes are those of a
-    production cache, unless `popularity` and `sizes` are given.
+    A thread pauses after each `burst` operations. Each read asks for up to `batch` keys. `sticky` is as for `Session`.
+    Key numbers and value sizes are those of a production cache, unless `popularity` and `sizes` are given.
     """
 
     def __init__(
@@ -196,12 +197,13 @@ class Load:
         threads: int = 4,
         mix: Mix | None = None,
         pause: float = 0.0,
+        burst: int = 1,
         batch: int = 1,
         sticky: bool = False,
         popularity: workload.Distribution | None = None,
         sizes: workload.Distribution | None = None,
     ):
-        self.batch, self.sticky = batch, sticky
+        self.burst, self.batch, self.sticky = burst, batch, sticky
         self.addresses, self.keys, self.checker, self.seed = addresses, keys, checker, seed
         self.threads, self.mix, self.pause = threads, mix or Mix(), pause
         self.popularity, self.sizes = popularity or workload.Popularity(len(keys)), sizes or workload.Sizes()
