@@ -10,6 +10,8 @@ import tempfile
 import threading
 import time
 import unittest
+from collections.abc import Iterable
+from typing import Any
 
 import skips
 import support
@@ -47,12 +49,19 @@ class OverloadCasesTest(unittest.TestCase):
             thread.join()
         self.assertGreaterEqual(run_seconds(os.getpid()) - before, 0.2)
 
+    @support.long
+    def test_the_page_and_verb_cases_that_the_smoke_run_leaves_out_work(self) -> None:
+        self.assertEqual([case["case"] for case in self.smoke(bench.NOT_IN_SMOKE)], list(bench.NOT_IN_SMOKE))
+
     # A flood saturates the cores.
     @support.long
     @support.quiet
     def test_the_cases_that_the_smoke_run_leaves_out_work_with_encryption(self) -> None:
         names = [name for name in OVERLOAD if name not in bench.SMOKE_OVERLOAD]
         names = [*bench_misses.RUN, *bench_compression.RUN, *DISK, *names]
+        self.assertEqual([case["case"] for case in self.smoke(names) if case["figures"]], names)
+
+    def smoke(self, names: Iterable[str]) -> list[dict[str, Any]]:
         results = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "results.json")
         programs = pathlib.Path(support.henge).resolve().parent
         options = ["--smoke", "--encrypted", "--programs", programs, "--json", results]
@@ -64,4 +73,4 @@ class OverloadCasesTest(unittest.TestCase):
         report = json.loads(results.read_text())
         for skipped in report["skipped"]:
             raise skips.forced(skipped["why"])
-        self.assertEqual([case["case"] for case in report["cases"] if case["figures"]], names)
+        return report["cases"]

@@ -1,4 +1,4 @@
-"""The page benchmark of `cluster/bench`: its recorded pages, and that its client notices every bad value."""
+"""The page benchmark of `cluster/bench`: its goals, and that its client notices every bad value."""
 
 from __future__ import annotations
 
@@ -21,14 +21,6 @@ class PageLoadsTest(unittest.TestCase):
             self.assertIn(load, page_loads.LOADS)
             self.assertIn(system, SETUPS)
 
-    def test_a_recorded_page_stores_only_the_keys_whose_first_read_hits(self) -> None:
-        load = page_loads.recorded("p", "get a=5 b\nset b=7\nget b=7\n", 1)
-        self.assertEqual((load.stored, load.familiar), ({"p:a": 5}, ["p:a", "p:b"]))
-
-    def test_a_malformed_line_is_refused(self) -> None:
-        for line in ("get", "get a=x", "set a", "delete a b", "incr a"):
-            self.assertRaises(ValueError, page_loads.recorded, "p", line, 1)
-
     def test_a_value_of_any_size_differs_from_its_previous_version(self) -> None:
         for size in (1, 2, 3, 300):
             for version in range(60):
@@ -43,12 +35,6 @@ class PageClientTest(unittest.TestCase):
 
     def client(self) -> PageClient:
         return self.enterContext(contextlib.closing(PageClient("test", "t", [self.address], [self.address])))
-
-    def test_the_sets_and_deletes_of_a_page_change_what_is_expected(self) -> None:
-        load = page_loads.recorded("p", "get a=5 b\nset b=7\ndelete a\nget a b=7\ndelete a\n", 2)
-        client = self.client()
-        client.fill(load.stored)
-        self.assertEqual([len(client.run(page)) for page in load.pages], [5, 5])
 
     def test_a_stale_wrong_missing_or_unexpected_value_fails(self) -> None:
         faults = {

@@ -17,6 +17,7 @@ import json
 import os
 import pathlib
 import platform
+import random
 import signal
 import statistics
 import subprocess
@@ -31,14 +32,15 @@ from . import (
     bench_pages,
     bench_sizing,
     bench_special,
+    bench_verbs,
     memcached,
 )
-from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, PAGES, SPECIAL, Case, Side, Skipped, describe
+from .bench_cases import CASES, DISK, GROUPS, NAMES, OVERLOAD, PAGES, SPECIAL, VERBS, Case, Side, Skipped, describe
 from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import HengeWithLocalReads, Pinning, Ports, Server, has_memcached, key_spaces
 from .nodes import ClusterError, size_bytes
 from .page_loads import LOADS
-from .page_systems import SETUPS
+from .page_systems import GATEWAYS, ROUND_TRIP_MS, SETUPS
 
 SECONDS, ROUNDS = 2.0, 5
 # How long a side has its turn within a round, about. Longer ones let the machine change between the two; shorter ones
@@ -49,9 +51,12 @@ QUICK_SECONDS, QUICK_ROUNDS = 0.7, 3
 REFILL_KEYS = 100_000_000
 MEMORY, SMOKE_MEMORY = "200M", "32M"
 # What a smoke run tries with `--before`, too.
-SMOKE_BEFORE = ("get-1", "binary-get-1", "memory", "hit-ratio")
+SMOKE_BEFORE = ("get-1", "memory", "hit-ratio")
 # Each overload or disk case takes seconds at any size, so a smoke run has only these unless --case names others.
 SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
+# These start clusters of their own, and most of their code also runs in another case of a smoke run.
+NOT_IN_SMOKE = ("crawl-wordpress", "pages", "verb-trips")
+GATEWAYS_MAX = 100
 
 
 # MARK: processor time
@@ -59,10 +64,9 @@ SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
 
 @contextlib.contextmanager
 def group(bench: Bench, sides: tuple[Side, Side]) -> Iterator[tuple[Server, Server]]:
-    """The servers of both sides, up; one and the same where the sides differ in the protocol only."""
-    with contextlib.ExitStack() as stack:
-        ours = stack.enter_context(bench.start(sides[0]))
-        yield ours, ours if sides[0] == sides[1] else stack.enter_context(bench.start(sides[1]))
+    """The servers of both sides, up."""
+    with bench.start(sides[0]) as ours, bench.start(sides[1]) as theirs:
+        yield ours, theirs
 
 
 def keys_of(bench: Bench, case: Case, server: Server) -> int:
@@ -108,7 +112,7 @@ def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[st
         "case": case.name,
         "what": describe(case),
         "unit": case.unit,
-        "peer": peer_name(case, servers[1]),
+        "peer": servers[1].name,
         "henge_us": spread([ours["server_us"] for ours, _ in rounds]),
         "peer_us": spread([theirs["server_us"] for _, theirs in rounds]),
         "ratio": spread(ratios),
@@ -134,10 +138,6 @@ def together(turns: list[dict[str, Any]], unit: str) -> dict[str, Any]:
         "generator_us": sum(turn["generator_us"] * turn["commands"] for turn in turns) / per,
         "per_second": per / total["seconds"],
     }
-
-
-def peer_name(case: Case, server: Server) -> str:
-    return server.name if case.ours.wire == case.theirs.wire else f"{server.name}, {case.theirs.wire}"
 
 
 def sends_singly() -> bool:
@@ -247,16 +247,24 @@ def parse() -> argparse.Namespace:
     pages.add_argument(
         "--round-trip",
         type=float,
-        default=bench_pages.ROUND_TRIP_MS,
+        default=ROUND_TRIP_MS,
         metavar="MS",
         help="milliseconds added to a round trip between hosts (%(default)g)",
     )
-    for flag, choices in (("--system", SETUPS), ("--load", LOADS)):
-        text = f"in 'pages', only this one of {', '.join(choices)}; may be given again"
+    for flag, choices, where in (("--system", SETUPS, "the crawls and 'pages'"), ("--load", LOADS, "'pages'")):
+        text = f"in {where}, only this one of {', '.join(choices)}; may be given again"
         pages.add_argument(flag, action="append", choices=choices, metavar="NAME", help=text)
+    text = "application hosts of a crawl, each with its own gateway (%(default)d)"
+    pages.add_argument("--gateways", type=int, default=GATEWAYS, metavar="N", help=text)
+    verbs = parser.add_argument_group(f"the cases {', '.join(VERBS)}")
+    verbs.add_argument("--seed", type=int, default=random.randrange(1_000_000), help="determines the sizes (random)")
+    text = "only the loads whose names match, such as 'meta/*' or '*/pipelined'; may be given again"
+    verbs.add_argument("--verb", action="append", default=[], metavar="PATTERN", help=text)
     options = parser.parse_args()
     if not 0 <= options.round_trip <= 20:
         parser.error("--round-trip is from 0 to 20")
+    if not 1 <= options.gateways <= GATEWAYS_MAX:
+        parser.error(f"--gateways is from 1 to {GATEWAYS_MAX}")
     options.memory = options.memory or (SMOKE_MEMORY if options.smoke else MEMORY)
     try:
         if size_bytes(options.memory) < size_bytes(SMOKE_MEMORY):
@@ -295,11 +303,14 @@ def run(options: argparse.Namespace) -> int:
         workers=options.workers,
         encrypted=options.encrypted,
         round_trip_ms=options.round_trip,
-        page_systems=list(dict.fromkeys(options.system or SETUPS)),
+        page_systems=list(dict.fromkeys(options.system or ())),
         page_loads=list(dict.fromkeys(options.load or LOADS)),
+        gateways=options.gateways,
+        seed=options.seed,
+        verbs=options.verb,
     )
-    left_out = (OVERLOAD | DISK | bench_misses.RUN | bench_compression.RUN).keys() - SMOKE_OVERLOAD if bench.smoke else set()
-    names = options.case or [name for name in NAMES if name not in left_out]
+    slow = (OVERLOAD | DISK | bench_misses.RUN | bench_compression.RUN).keys() - SMOKE_OVERLOAD | set(NOT_IN_SMOKE)
+    names = options.case or [name for name in NAMES if not (bench.smoke and name in slow)]
     passes = [(bench, names)]
     if bench.smoke and bench.before is None:
         # The present build stands in for an earlier one: what is tried is the way to compare them.
@@ -327,7 +338,7 @@ def run(options: argparse.Namespace) -> int:
     for each, chosen in passes:
         run_costs(each, chosen, report)
         others = bench_special.RUN | bench_misses.RUN | bench_compression.RUN | bench_sizing.RUN | bench_pages.RUN
-        for name, run_case in (others | bench_disk.RUN | bench_overload.RUN).items():
+        for name, run_case in (others | bench_verbs.RUN | bench_disk.RUN | bench_overload.RUN).items():
             if name in chosen:
                 try:
                     report["cases"].append({"case": name, **run_case(each)})
@@ -352,7 +363,7 @@ def main() -> int:
     if options.list:
         for case in CASES:
             print(f"{case.name:16} {describe(case)}")
-        for name, what in (SPECIAL | PAGES | DISK | OVERLOAD).items():
+        for name, what in (SPECIAL | PAGES | VERBS | DISK | OVERLOAD).items():
             print(f"{name:16} {what}")
         for name, members in GROUPS.items():
             print(f"{name:16} all of {', '.join(members)}")

@@ -31,7 +31,7 @@ class Side:
     servers: str
     # Of the programs of `--before`.
     before: bool = False
-    # What the servers must speak: text (get, set), meta (mg k v f, ms), binary.
+    # What the servers must speak: text (get, set), meta (mg k v f, ms).
     wire: str = "text"
 
 
@@ -77,7 +77,7 @@ class Case:
 # What a request may cost beside an earlier build: as much, and what cannot be told apart from that.
 BEFORE = 1.02
 
-META, BINARY = Side("henge", wire="meta"), Side("henge", wire="binary")
+META = Side("henge", wire="meta")
 ASIDE, ASIDE_3 = Side("henge-aside"), Side("henge-3-r1-aside")
 
 CASES = [
@@ -93,12 +93,6 @@ CASES = [
     Case("get-4k-16", value_bytes=4096, keys=20_000, depth=16, goal=Goal(0.30, 0.95)),
     Case("get-64k-1", value_bytes=65_536, keys=2_000, goal=at_most(0.95)),
     Case("mg-16", META, Side("memcached", wire="meta"), depth=16, goal=at_most(0.65)),
-    Case("mg-get-1", META, HENGE, goal=at_most(1.05)),
-    Case("mg-get-16", META, HENGE, depth=16, goal=at_most(1.05)),
-    Case("ms-set-1", META, HENGE, get_share=0.0, goal=at_most(1.05)),
-    Case("ms-set-16", META, HENGE, get_share=0.0, depth=16, goal=at_most(1.05)),
-    Case("binary-get-1", BINARY, HENGE, goal=at_most(1.05)),
-    Case("binary-get-16", BINARY, HENGE, depth=16, goal=at_most(1.05)),
     Case("tls-get-1", Side("henge-tls"), Side("memcached-tls"), goal=at_most(0.90)),
     Case("tls-get-4k-1", Side("henge-tls"), Side("memcached-tls"), value_bytes=4096, keys=20_000, goal=at_most(0.90)),
     Case("tenant-get-1", Side("henge-tenant"), HENGE, goal=at_most(1.05)),
@@ -171,12 +165,22 @@ DISK = {
 
 # Sequential requests over a delayed network, each case by a function of `bench_pages`.
 PAGES = {
-    "pages": "the cache time of a web page, through nodes and gateways; beside three memcacheds",
+    "crawl-wordpress": "page time and CPU time in a crawl of WordPress; beside three memcacheds",
+    "crawl-mediawiki": "page time and CPU time in a crawl of MediaWiki; beside three memcacheds",
+    "pages": "the cache time of generated pages that local reads cannot help; beside three memcacheds",
     "paused-gateway": "the longest write to a key that a paused gateway holds for local reads",
+}
+
+# Each case by a function of `bench_verbs`.
+VERBS = {
+    "verb-costs": "CPU time of every verb at one node, three nodes and a gateway; beside one and three memcacheds",
+    "verb-trips": "the round trips between a gateway and the nodes for one pipeline; memcached needs one",
 }
 
 # Names that stand for several cases.
 GROUPS = {
+    "crawls": ["crawl-wordpress", "crawl-mediawiki"],
+    "verbs": [*VERBS],
     "disk": ["disk-get-1", *DISK],
     "pool": ["pool-mixed", "pool-set", "pool-get-64k", "pool-zipf", "pool-zipf-local"],
 }
@@ -198,7 +202,6 @@ OVERLOAD = {
     "loaded-restart": "the time until all replicas are in sync after 'henge restart', on a full cache under load",
     "stop-start": "how long connects are refused when a node gets SIGTERM and is started at once",
     "saved-store": "the stop and the start of a single node with store.save-on-stop, beside a copy of its file",
-    "flush-all": "CPU time of all nodes for a flush_all between the tests of an application",
     "flush-prefix": "a flush by prefix of a tenth of 2 million items, and the p99 of other keys' reads meanwhile",
     "bridge": "a bridge's CPU time beside twemproxy's, and the hits and the longest pause across a switch",
     "failover-reads": "the slowest multi-get at a live node while another node is killed or paused",
@@ -260,8 +263,7 @@ def describe(case: Case) -> str:
     kind = {1.0: "get", 0.0: "set"}.get(case.get_share, f"{case.get_share:.0%} get")
     keys = f" of {case.keys_per_get} keys, per key" if case.keys_per_get > 1 else ""
     wire = f" by {case.ours.wire}" if case.ours.wire != "text" else ""
-    beside = f"; beside {case.theirs.wire} to the same node" if case.theirs.servers == case.ours.servers else ""
-    return f"{kind}{wire}{keys}, {case.depth} in flight, {case.value_bytes} bytes{beside}"
+    return f"{kind}{wire}{keys}, {case.depth} in flight, {case.value_bytes} bytes"
 
 
-NAMES = [case.name for case in CASES] + list(SPECIAL) + list(PAGES) + list(DISK) + list(OVERLOAD)
+NAMES = [case.name for case in CASES] + list(SPECIAL) + list(PAGES) + list(VERBS) + list(DISK) + list(OVERLOAD)

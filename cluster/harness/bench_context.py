@@ -38,8 +38,13 @@ class Bench:
     encrypted: bool
     # The cases in `bench_cases.PAGES`.
     round_trip_ms: float
+    # Empty for the default of each case.
     page_systems: list[str]
     page_loads: list[str]
+    gateways: int
+    # The cases in `bench_cases.VERBS`. `verbs` has patterns for the names of their loads, or is empty for all.
+    seed: int
+    verbs: list[str]
 
     @property
     def henge(self) -> str:
@@ -47,6 +52,10 @@ class Bench:
 
     def say(self, text: str) -> None:
         print(text, flush=True)
+
+    def refuse_before(self) -> None:
+        if self.before:
+            raise Skipped("it has no place for an earlier build; pass that as --programs")
 
     def start(self, side: Side) -> AbstractContextManager[Server]:
         """The servers of a side; entering starts them."""

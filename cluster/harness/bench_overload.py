@@ -305,7 +305,6 @@ _CASES = {
     "loaded-restart": bench_restarts.loaded_restart,
     "stop-start": bench_restarts.stop_and_start,
     "saved-store": bench_restarts.saved_store,
-    "flush-all": bench_flush.flush_all,
     "flush-prefix": bench_flush.flush_prefix,
     "bridge": bench_bridge.bridge,
     "failover-reads": bench_reads.failover_reads,

@@ -10,29 +10,21 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from . import page_loads, page_systems
+from . import bench_crawls, page_loads, page_systems
 from .bench_cases import PAGES, Skipped
 from .bench_context import Bench, spread
 from .bench_figures import Figure
 from .nodes import is_stopped, poll
 from .page_loads import LOADS, Load, Set
-from .page_systems import System
+from .page_systems import ROUND_TRIP_MS, SETUPS, System
 
-ROUND_TRIP_MS = 0.3
 PAGES_PER_ROUND = 3
 PAGE_GETS, SMOKE_PAGE_GETS = 100, 10
 # A key is held from its third read, if that comes at least a second after the first.
 WARM_UP_READS, WARM_UP_PAUSE_SECONDS = 4, 0.4
 OVERWRITTEN_KEYS = 50
 # By load and system, as ratios to the pool at ROUND_TRIP_MS.
-GOALS = {
-    ("hot", "gateway-local"): 0.2,
-    ("wordpress", "gateway-local"): 0.3,
-    ("mediawiki", "gateway-local"): 0.4,
-    ("sets", "gateway"): 1.8,
-    ("wordpress", "nodes"): 1.35,
-    ("hot", "nodes-local"): 1.1,
-}
+GOALS = {("sets", "gateway"): 1.8}
 # What local reads may cost a gateway on the loads that they cannot help.
 OVERHEAD_GOALS = {"cold": 1.03, "session": 1.03}
 HELD_KEYS = page_loads.keys("held", 20)
@@ -124,9 +116,9 @@ def _compare(bench: Bench, systems: list[System], name: str) -> tuple[list[dict[
     return results, figures
 
 
-def page_times(bench: Bench) -> tuple[list[Figure], dict[str, Any]]:
+def page_times(bench: Bench) -> dict[str, Any]:
     names, skipped = [], []
-    for name in bench.page_systems:
+    for name in bench.page_systems or SETUPS:
         try:
             page_systems.require(bench.henge, name)
             names.append(name)
@@ -145,7 +137,7 @@ def page_times(bench: Bench) -> tuple[list[Figure], dict[str, Any]]:
             bench.say("\n".join(map(_row, rows)))
             results += rows
             figures += overheads
-    return figures, {"pages": results, "skipped_systems": skipped}
+    return {"pages": results, "skipped_systems": skipped, **_shown(bench, figures)}
 
 
 def _longest_write(system: System) -> float:
@@ -175,29 +167,35 @@ def _longest_write(system: System) -> float:
     return 1000 * max(seconds)
 
 
-def paused_gateway(bench: Bench) -> tuple[list[Figure], dict[str, Any]]:
+def paused_gateway(bench: Bench) -> dict[str, Any]:
     page_systems.require(bench.henge, "gateway-local")
     with page_systems.hosts(bench.henge, holds_at_once=True) as hosts:
         hosts.set_round_trip(bench.round_trip_ms)
         # Nodes suspend a gateway that has let a write wait, so each round needs a new one.
         rounds = [_longest_write(*hosts.systems(["gateway-local"])) for _ in range(bench.rounds)]
-    return [
+    figures = [
         Figure("longest write to a held key, ms", max(rounds), 1, at_most=LONGEST_WRITE_MS),
         Figure("  in the round where it was shortest, ms", min(rounds), 1),
-    ], {"longest_write_ms": spread(rounds)}
+    ]
+    return {"longest_write_ms": spread(rounds), **_shown(bench, figures)}
 
 
-def _report(name: str, case: Callable[[Bench], tuple[list[Figure], dict[str, Any]]], bench: Bench) -> dict[str, Any]:
-    if bench.before:
-        raise Skipped("it has aims instead of a baseline; pass the earlier build as --programs")
-    bench.say(f"\n{name} ({bench.round_trip_ms:g} ms added to a round trip): {PAGES[name]}")
-    figures, details = case(bench)
+def _shown(bench: Bench, figures: list[Figure]) -> dict[str, Any]:
     for figure in figures:
         bench.say(figure.line())
-    return {"round_trip_ms": bench.round_trip_ms, **details, "figures": [figure.json() for figure in figures]}
+    return {"figures": [figure.json() for figure in figures]}
 
 
-RUN: dict[str, Callable[[Bench], dict[str, Any]]] = {
-    name: functools.partial(_report, name, case)
-    for name, case in (("pages", page_times), ("paused-gateway", paused_gateway))
+def _report(name: str, case: Callable[[Bench], dict[str, Any]], bench: Bench) -> dict[str, Any]:
+    bench.refuse_before()
+    bench.say(f"\n{name} ({bench.round_trip_ms:g} ms added to a round trip): {PAGES[name]}")
+    return {"round_trip_ms": bench.round_trip_ms, **case(bench)}
+
+
+_CASES: dict[str, Callable[[Bench], dict[str, Any]]] = {
+    "crawl-wordpress": functools.partial(bench_crawls.replay, "wordpress"),
+    "crawl-mediawiki": functools.partial(bench_crawls.replay, "mediawiki"),
+    "pages": page_times,
+    "paused-gateway": paused_gateway,
 }
+RUN = {name: functools.partial(_report, name, case) for name, case in _CASES.items()}

@@ -426,7 +426,7 @@ class Pool:
     """
 
     name = "3 memcached"
-    login = None
+    login: str | None = None
 
     def __init__(self, numbers: Ports):
         self._stack = contextlib.ExitStack()

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Sequence
 from typing import TypeVar
 
 from .nodes import ClusterError
-from .page_loads import Delete, Get, Request, Set
+from .page_loads import Get, Request, Set
 
 Address = tuple[str, int]
 T = TypeVar("T")
@@ -31,10 +31,30 @@ def value_of(key: str, version: int, size: int) -> bytes:
     return (bytes([first]) + hashlib.shake_128(f"{key} {version}".encode()).hexdigest(size // 2).encode())[:size]
 
 
-def _batches(items: Iterable[T]) -> Iterable[list[T]]:
+def batches(items: Iterable[T]) -> Iterable[list[T]]:
     rest = iter(items)
     while batch := list(itertools.islice(rest, BATCH_KEYS)):
         yield batch
+
+
+def receive_some(connection: socket.socket, command: bytes) -> bytes:
+    try:
+        piece = connection.recv(65_536)
+    except OSError as problem:
+        raise ClusterError(f"no complete reply to {command[:80]!r}: {problem}") from None
+    if not piece:
+        raise ClusterError(f"the connection closed after {command[:80]!r}")
+    return piece
+
+
+def mismatch(command: bytes, expected: bytes, reply: bytes) -> str:
+    """Shows both replies around their first difference."""
+    pairs = enumerate(zip(expected, reply, strict=False))
+    first = next((index for index, (wanted, found) in pairs if wanted != found), min(len(expected), len(reply)))
+    shown = slice(max(0, first - 60), first + 60)
+    return (
+        f"a stale, wrong or missing reply to {command[:80]!r}: expected {expected[shown]!r}, received {reply[shown]!r}"
+    )
 
 
 class PageClient:
@@ -62,7 +82,7 @@ class PageClient:
 
     def fill(self, sizes: dict[str, int]) -> None:
         """The other client stores values of these sizes, in pipelined batches."""
-        for batch in _batches(sizes):
+        for batch in batches(sizes):
             parts = self._spread(self._other, batch).items()
             self._exchange(
                 [
@@ -72,7 +92,7 @@ class PageClient:
             )
 
     def read(self, keys: Iterable[str]) -> None:
-        for batch in _batches(keys):
+        for batch in batches(keys):
             self._get(batch)
 
     def run(self, page: Iterable[Request]) -> list[float]:
@@ -87,10 +107,6 @@ class PageClient:
                 case Set(key, size, by_other_client):
                     connection = self._route(self._other if by_other_client else self._own, key)
                     times.append(self._exchange([(connection, self._store(key, size), b"STORED\r\n")]))
-                case Delete(key):
-                    reply = b"NOT_FOUND\r\n" if self._values.pop(key, None) is None else b"DELETED\r\n"
-                    command = b"delete %s\r\n" % self._full(key)
-                    times.append(self._exchange([(self._route(self._own, key), command, reply)]))
         return times
 
     def _full(self, key: str) -> bytes:
@@ -129,21 +145,9 @@ class PageClient:
             reply = b""
             while reply != expected:
                 try:
-                    piece = connection.recv(65_536)
-                except OSError as problem:
-                    raise ClusterError(f"{self._name}: no reply to {command[:80]!r}: {problem}") from None
-                if not piece:
-                    raise ClusterError(f"{self._name}: the connection closed after {command[:80]!r}")
-                reply += piece
-                if not expected.startswith(reply):
-                    raise self._mismatch(command, expected, reply)
+                    reply += receive_some(connection, command)
+                    if not expected.startswith(reply):
+                        raise ClusterError(mismatch(command, expected, reply))
+                except ClusterError as problem:
+                    raise ClusterError(f"{self._name}: {problem}") from None
         return time.perf_counter() - began
-
-    def _mismatch(self, command: bytes, expected: bytes, reply: bytes) -> ClusterError:
-        pairs = enumerate(zip(expected, reply, strict=False))
-        first = next((index for index, (wanted, found) in pairs if wanted != found), len(expected))
-        shown = slice(max(0, first - 60), first + 60)
-        return ClusterError(
-            f"{self._name}: a stale, wrong or missing reply to {command[:80]!r}:"
-            f" expected {expected[shown]!r}, received {reply[shown]!r}"
-        )

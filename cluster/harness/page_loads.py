@@ -1,12 +1,10 @@
-"""The loads of the page benchmark: the keys that exist beforehand, and the requests of each page."""
+"""The generated loads of the page benchmark: the keys that exist beforehand, and the requests of each page."""
 
 from __future__ import annotations
 
 import dataclasses
-import pathlib
 from collections.abc import Callable, Iterable
 
-DATA = pathlib.Path(__file__).resolve().parents[1] / "data"
 VALUE_BYTES = 300
 
 
@@ -24,19 +22,14 @@ class Set:
     by_other_client: bool = False
 
 
-@dataclasses.dataclass(frozen=True)
-class Delete:
-    key: str
-
-
-Request = Get | Set | Delete
+Request = Get | Set
 
 
 @dataclasses.dataclass(frozen=True)
 class Load:
     # The size of each value that exists before the first page.
     stored: dict[str, int]
-    # The keys that earlier pages would have read often. They include keys that miss.
+    # The keys that earlier pages would have read often.
     familiar: list[str]
     pages: list[list[Request]]
 
@@ -62,21 +55,9 @@ def _sized(*groups: list[str]) -> dict[str, int]:
     return {name: VALUE_BYTES for group in groups for name in group}
 
 
-def _hot(pages: int, length: int) -> Load:
-    recurring = keys("hot", length)
-    return Load(_sized(recurring), recurring, [gets(recurring)] * pages)
-
-
 def _cold(pages: int, length: int) -> Load:
     unread = [keys(f"cold:{page}", length) for page in range(pages)]
     return Load(_sized(*unread), [], [gets(own) for own in unread])
-
-
-def _half(pages: int, length: int) -> Load:
-    recurring = keys("half", length // 2)
-    unread = [keys(f"half:{page}", length // 2) for page in range(pages)]
-    mixed = [gets(name for pair in zip(recurring, own, strict=True) for name in pair) for own in unread]
-    return Load(_sized(recurring, *unread), recurring, mixed)
 
 
 def _sets(pages: int, length: int) -> Load:
@@ -100,43 +81,10 @@ def _update(pages: int, length: int) -> Load:
     return Load(stored, list(stored), [overwrites(own) for own in held])
 
 
-def recorded(name: str, text: str, pages: int) -> Load:
-    """Repeats a page in the format that cluster/data/ORIGIN.md describes. Raises ValueError for any other line."""
-    stored: dict[str, int] = {}
-    familiar: list[str] = []
-    page: list[Request] = []
-    for line in filter(str.strip, text.splitlines()):
-        verb, *words = line.split()
-        items = [(f"{name}:{key}", size) for key, _, size in (word.partition("=") for word in words)]
-        match verb, items:
-            case "get", [_, *_]:
-                page.append(Get(tuple(key for key, _ in items)))
-                for key, size in items:
-                    if key not in familiar:
-                        familiar.append(key)
-                        if size:
-                            stored[key] = int(size)
-            case "set", [(key, size)] if size:
-                page.append(Set(key, int(size)))
-            case "delete", [(key, "")]:
-                page.append(Delete(key))
-            case _:
-                raise ValueError(f"the page {name} has a line that is no get, set or delete: {line!r}")
-    return Load(stored, familiar, [page] * pages)
-
-
-def _from_file(name: str) -> Callable[[int, int], Load]:
-    return lambda pages, _: recorded(name, (DATA / f"{name}.page").read_text(), pages)
-
-
-# Each takes the number of pages and the number of gets on a page of `hot`, by which the others are scaled.
+# Each takes the number of pages and the number of gets on a page of `cold`, by which the others are scaled.
 LOADS: dict[str, Callable[[int, int], Load]] = {
-    "hot": _hot,
     "cold": _cold,
-    "half": _half,
     "sets": _sets,
     "session": _session,
     "update": _update,
-    "wordpress": _from_file("wordpress"),
-    "mediawiki": _from_file("mediawiki"),
 }
