@@ -159,6 +159,14 @@ import Testing
         #expect(lifecycle.advance(to: .at(5540), nothing) == .checkpoint)
     }
 
+    @Test func `a restart does not wait for requests whose slices wait for it`() {
+        var lifecycle = ready()
+        _ = lifecycle.restart(now: .at(0), keepsSlices: true)
+        _ = lifecycle.advance(to: .at(0), .init(isHandoffDone: true))
+        #expect(lifecycle.advance(to: .at(20), nothing) == .resumeClients)
+        #expect(lifecycle.advance(to: .at(70), .init(isAwaited: true)) == .pauseClients(closesStuck: true))
+    }
+
     @Test func `a stop signal turns a restart into a stop`() {
         var lifecycle = ready()
         lifecycle.setStopAction(.drain)

@@ -144,6 +144,12 @@ package struct SliceTable: Hashable, Sendable {
         return blocks.reduce(0) { $0 + $1.count { $0.primary == slot || $0.previous == slot } }
     }
 
+    /// Whether some slices have no in-sync replica, and wait for this node's next generation.
+    package func awaitsReturn(of node: NodeID) -> Bool {
+        guard waitingCount > 0, let slot = slot(of: node) else { return false }
+        return blocks.contains { $0.contains { $0.inSync.isEmpty && $0.primary == slot } }
+    }
+
     /// The generation in a row; where that has ended, the latest one that did.
     package func nodeGeneration(in slot: NodeSlot) -> NodeGeneration {
         let node = nodeGenerations.nodes[Int(slot)]

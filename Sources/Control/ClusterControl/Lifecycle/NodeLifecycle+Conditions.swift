@@ -39,6 +39,9 @@ extension NodeLifecycle {
             isLogWriting: cluster.log.isWriting,
             leadsOthers: cluster.log.leader == cluster.log.id && cluster.log.appliedVoters.all != [cluster.log.id]
         )
+        if isRestarting, progress.hasGenerationEnded {
+            progress.isAwaited = cluster.log.table.awaitsReturn(of: cluster.peers.own.nodeGeneration.node)
+        }
         if isHandingOff, isDeparting {
             let primaryCount = cluster.log.table.primaryCount(by: cluster.peers.own.nodeGeneration)
             progress.primaryCount = primaryCount

@@ -81,6 +81,8 @@ package struct NodeLifecycle: Sendable {
         /// No replica can take over the slices that are left.
         var hasOnlyLastCopies = false
         var hasGenerationEnded = false
+        /// Some slices are not served until this node's next process runs, so their requests cannot complete.
+        var isAwaited = false
         /// A restart would wait for the disk while its clients are paused.
         var isLogWriting = false
         /// This node leads the log, and is not its only voter.
@@ -376,6 +378,7 @@ package struct NodeLifecycle: Sendable {
             return .checkpoint
         case .forwarding(let until) where until <= now:
             if isRestarting, progress.isLogWriting, now.milliseconds(since: until) < Self.logMilliseconds { return nil }
+            if progress.isAwaited { lastPauseAt = now }
             return endService(now: now)
         case .pausingClients(let until, let isLast) where until <= now:
             if isLast { return conclude() }
