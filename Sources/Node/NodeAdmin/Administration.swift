@@ -379,7 +379,7 @@ package final class Administration: NodeAdministration {
         while !Task.isCancelled {
             await tenantReporter.advance()
             await eventKeeper.advance(changes: gate.changes)
-            try? await Task.sleep(for: .seconds(1))
+            await SharedTimer.wait(everyMilliseconds: 1000)
         }
     }
 

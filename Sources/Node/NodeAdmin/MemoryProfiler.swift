@@ -3,6 +3,7 @@ import CacheNode
 import ClusterCore
 import NodeRuntime
 import Reactor
+import Startup
 import Synchronization
 
 /// This node's part of `MemoryReport`. It runs the simulations all the time, and scans the store only when asked.
@@ -31,7 +32,7 @@ final class MemoryProfiler: Sendable {
             let pause = curve.step(shards, now: shared.now)
             let prediction = curve.prediction
             latestPrediction.withLock { $0 = prediction }
-            try? await Task.sleep(for: .milliseconds(pause))
+            await SharedTimer.wait(everyMilliseconds: pause)
         }
     }
 

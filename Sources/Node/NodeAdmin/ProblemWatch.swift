@@ -4,11 +4,12 @@ import Logging
 import NodeRuntime
 import PeerProtocol
 import Reactor
+import Startup
 
 /// Derives a process's `RequestProblems` from its counters, so that workers need not report them.
 struct ProblemWatch {
     /// The counters are checked less often while nothing is going on, so that an idle process stays idle.
-    private static let interval = (inUse: Duration.seconds(1), idle: Duration.seconds(3))
+    private static let intervalMilliseconds = (inUse: 1000, idle: 3000)
     /// Bursts must not flood the log.
     private static let logMilliseconds: UInt64 = 60_000
     /// For how long a false miss counts as recent.
@@ -61,7 +62,8 @@ struct ProblemWatch {
             }
             if now < refusalsUntil { problems.insert(.refusedClients) }
             if exchange(&reported, with: problems) != problems { changed(problems) }
-            try? await Task.sleep(for: table.count > 0 || !problems.isEmpty ? Self.interval.inUse : Self.interval.idle)
+            let (inUse, idle) = Self.intervalMilliseconds
+            await SharedTimer.wait(everyMilliseconds: table.count > 0 || !problems.isEmpty ? inUse : idle)
         }
     }
 

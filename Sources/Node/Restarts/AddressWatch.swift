@@ -13,7 +13,7 @@ import Startup
 /// A member keeps its address for as long as the host has it, because a route may change for a moment. It moves by a hot
 /// restart, which keeps its items.
 package struct AddressWatch: Sendable {
-    private static let interval = Duration.milliseconds(500)
+    private static let intervalMilliseconds = 500
     /// A member moves when so many checks in a row have found the same other address.
     private static let confirmations = 4
     private static let retryInterval = Duration.seconds(30)
@@ -36,7 +36,7 @@ package struct AddressWatch: Sendable {
         // A name may stand for the address of a router that translates it.
         guard own.isRouted || own.address.isLoopback || Self.hostHas(own.address) else { return }
         var found: (address: IPAddress, count: Int)?
-        while (try? await Task.sleep(for: Self.interval)) != nil {
+        while await SharedTimer.wait(everyMilliseconds: Self.intervalMilliseconds) {
             let earlier = found.take()
             let members = await node.otherAddresses()
             if members != nil || !own.isRouted, !own.address.isLoopback, Self.hostHas(own.address) { continue }
@@ -67,7 +67,7 @@ package struct AddressWatch: Sendable {
         restart.allowAddressChange()
         let id = restarts.begin(RestartRequest(node: nil, isForced: true, caller: "address change")).id
         while restarts.all.contains(where: { $0.id == id && $0.state == .running }) {
-            guard (try? await Task.sleep(for: Self.interval)) != nil else { return }
+            guard await SharedTimer.wait(everyMilliseconds: Self.intervalMilliseconds) else { return }
         }
     }
 

@@ -16,7 +16,7 @@ package final class FilePoller: Sendable {
     /// - Parameter poll: adopts what has changed, and returns the present warnings. Each is logged when it appears.
     package func run(_ poll: @escaping @Sendable () -> [String]) async {
         var logged: [String] = []
-        while (try? await Task.sleep(for: .milliseconds(Self.intervalMilliseconds))) != nil {
+        while await SharedTimer.wait(everyMilliseconds: Self.intervalMilliseconds) {
             let warnings = await withCheckedContinuation { done in queue.async { done.resume(returning: poll()) } }
             for warning in warnings where !logged.contains(warning) {
                 logger.warning("a file needs attention", metadata: ["reason": "\(warning)"])

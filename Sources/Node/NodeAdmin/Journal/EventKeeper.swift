@@ -111,6 +111,12 @@ actor EventKeeper {
         for name in Set(members).subtracting(exchange(&living, with: Set(members))).prefix(Self.sourcesMax) {
             sources[name] = 0
         }
+        if !sources.isEmpty { await fetchFromSources() }
+        await recordLostGateways(asking: members)
+        save()
+    }
+
+    private func fetchFromSources() async {
         let lists: [String: EventList] = await others.ask(
             MemberQuestion.sharedEvents.target,
             of: Array(sources.keys),
@@ -118,8 +124,6 @@ actor EventKeeper {
         )
         sources = sources.mapValues { $0 + 1 }.filter { lists[$0.key] == nil && $0.value < Self.attemptsMax }
         journal.merge(Array(lists.values))
-        await recordLostGateways(asking: members)
-        save()
     }
 
     /// Saves the last events when the node has ended.

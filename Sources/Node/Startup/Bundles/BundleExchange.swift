@@ -25,7 +25,7 @@ package final class BundleExchange: Sendable {
     }
 
     package static let questionPrefix = "bundle "
-    private static let (startingPause, servingPause) = (Duration.milliseconds(25), Duration.milliseconds(200))
+    private static let pauseMilliseconds = (starting: 25, serving: 250, unused: 1000)
 
     private let running: RunningSettings
     private let survey: Mutex<RevisionSurvey>
@@ -43,14 +43,13 @@ package final class BundleExchange: Sendable {
     /// Runs until it is cancelled.
     package func run(on node: Node) async {
         var admitted = survey.withLock { $0.access }
+        var pause = 0
         repeat {
+            pause = Self.pauseMilliseconds.unused
             // A reload may bring the first record.
             guard let installed = running.installedFiles, let (members, voters) = await node.membersAndVoters(),
                 let own = members.first(where: \.isOwn)
-            else {
-                try? await Task.sleep(for: .seconds(1))
-                continue
-            }
+            else { continue }
             let living = members.filter { !$0.isOwn && $0.record.isLiving }.map(Self.id)
             let voting = voters.map { voter in members.first { $0.record.id == voter }.map(Self.id) ?? "" }
             let view = RevisionSurvey.View(own: Self.id(own), living: living, voters: voting)
@@ -79,7 +78,8 @@ package final class BundleExchange: Sendable {
                 return survey.access
             }
             if exchange(&admitted, with: access) != access { await running.admit(access, adoptedBy: node.adopt) }
-        } while (try? await Task.sleep(for: admitted == .all ? Self.servingPause : Self.startingPause)) != nil
+            pause = admitted == .all ? Self.pauseMilliseconds.serving : Self.pauseMilliseconds.starting
+        } while await SharedTimer.wait(everyMilliseconds: pause)
     }
 
     /// Handles a member's request. It may read files.
