@@ -383,6 +383,8 @@ final class WorkerPort: Sendable {
     let counters = CounterSlot()
     let traffic = TrafficCounters()
     let turnedAt = Atomic<UInt64>(0)
+    /// The last turn that may have executed a request.
+    let workedAt = Atomic<UInt64>(0)
     /// The last turn in which a node responded to a request.
     let respondedAt = Atomic<UInt64>(0)
     /// Client connections that the worker has, or is about to get.

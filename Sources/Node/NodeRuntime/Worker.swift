@@ -62,6 +62,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private var uncorkAt = Instant.distantFuture
     private var linkCork = LinkCork()
     private var sweepAt = Instant(nanoseconds: 0)
+    /// The next deadline, apart from the sweep and the heartbeats to gateways.
+    private var workAt = Instant(nanoseconds: 0)
     private var tellAt = Instant(nanoseconds: 0)
     private var messages: [WorkerPort.Message] = []
     /// This iteration's results while they are being delivered.
@@ -220,8 +222,12 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// After each batch of events: messages, timers, then everything that is to be sent, one call a socket.
     private func advance() -> Instant {
         let began = loop.now.instant
+        var hasWorked = workAt <= began
+        let topologyEventCount = gateways?.takeTopologyEventCount() ?? 0
+        if !loop.hasTimedOut, topologyEventCount == 0 || topologyEventCount != loop.eventCount { hasWorked = true }
         executeGathered()
         if !port.mailbox.isEmpty {
+            hasWorked = true
             port.mailbox.drain(into: &messages)
             for message in messages { take(message) }
             messages.removeAll(keepingCapacity: true)
@@ -234,6 +240,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         // Execute their requests in this iteration, because they get no other event until they send more.
         executeGathered()
         disk?.finishReads(now: began) { id, bytes in
+            hasWorked = true
             plane.pointee.finishDiskRead(id, bytes, &turn.pointee)
             queueLargeFrames()
         }
@@ -241,7 +248,11 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         if plane.pointee.nextDeadline <= began { plane.pointee.advance(&turn.pointee) }
         if plane.pointee.hasJobs { run(plane.pointee.takeJobs()) }
         if links.nextDeadline <= began { links.connect(began) }
-        if sweepAt <= began { sweep(began) }
+        if sweepAt <= began {
+            let count = connections.count
+            sweep(began)
+            if connections.count != count { hasWorked = true }
+        }
         gateways?.advance()
         deliver()
         if watchedTopics != 0 { plane.pointee.advanceWatchers(now: turn.pointee.context.now) }
@@ -303,15 +314,18 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         }
         if exchange(&hasResponse, with: false) { port.respondedAt.store(began.nanoseconds, ordering: .relaxed) }
         port.turnedAt.store(began.nanoseconds, ordering: .relaxed)
-        shared.replication.wakeIfIdle()
+        // Sweeps and heartbeats leave nothing in the shards that the replication thread would have to time.
+        if hasWorked {
+            port.workedAt.store(began.nanoseconds, ordering: .relaxed)
+            shared.replication.wakeIfIdle()
+        }
+        workAt = Instant(nanoseconds: 0)
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
         if watchedTopics != 0, plane.pointee.areWatchersDue { return Instant(nanoseconds: 0) }
-        let planeDeadline = min(
-            plane.pointee.nextDeadline,
-            plane.pointee.nextStallCheck,
-            gateways?.nextDeadline ?? .distantFuture
-        )
-        return min(min(planeDeadline, links.nextDeadline), min(sweepAt, uncorkAt))
+        if gateways?.hasWaitingRequests == true { return Instant(nanoseconds: 0) }
+        let planeDeadline = min(plane.pointee.nextDeadline, plane.pointee.nextStallCheck)
+        workAt = min(planeDeadline, min(links.nextDeadline, uncorkAt))
+        return min(workAt, min(sweepAt, gateways?.nextHeartbeat ?? .distantFuture))
     }
 
     /// A gateway reports flushes at once, so that its crash cannot hide one.

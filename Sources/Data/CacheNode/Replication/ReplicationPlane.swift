@@ -277,7 +277,7 @@ package struct ReplicationPlane: ~Copyable {
         !isBusy && workersActiveAt.advanced(byMilliseconds: Self.activeMilliseconds) <= tickedAt
     }
 
-    /// Takes the time of the workers' last event-loop iteration.
+    /// Takes the time of the workers' last event-loop iteration that may have executed a request.
     package mutating func noteWorkers(activeAt instant: Instant) { workersActiveAt = max(workersActiveAt, instant) }
 
     package var nextDeadline: Instant { min(nextTick, diskWork?.nextDeadline ?? .distantFuture) }

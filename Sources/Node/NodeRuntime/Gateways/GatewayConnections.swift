@@ -48,6 +48,7 @@ private final class GatewayConnection: EventHandler {
 
     override func ready(_ events: Ready) {
         guard registration != nil else { return }
+        if link.caller.worker == GatewayLink.topologyWorker { table.topologyEventCount += 1 }
         if events.contains(.hangup) || events.contains(.error) { return table.close(self) }
         if events.contains(.writable) { table.touch(self) }
         guard events.contains(.readable), !isThrottled else { return }
@@ -82,6 +83,7 @@ final class GatewayConnections {
     /// Throttled connections that have room again.
     private var resumed: [GatewayConnection] = []
     private var feed = TopologyFeed()
+    fileprivate var topologyEventCount = 0
     private var backlogBytes = 0
     private var lastNumber: UInt32 = 0
     private var timeoutNoteAt = Instant(nanoseconds: 0)
@@ -91,8 +93,15 @@ final class GatewayConnections {
 
     var hasOutput: Bool { !dirty.isEmpty }
 
-    /// When `advance` has something to do.
-    var nextDeadline: Instant { resumed.isEmpty ? feed.nextDeadline : Instant(nanoseconds: 0) }
+    /// Whether `advance` has requests to execute.
+    var hasWaitingRequests: Bool { !resumed.isEmpty }
+
+    /// When `advance` has to answer a request for the topology.
+    var nextHeartbeat: Instant { feed.nextDeadline }
+
+    /// How many events since the last call were on the links over which gateways follow the topology. Those carry no
+    /// client's request.
+    func takeTopologyEventCount() -> Int { exchange(&topologyEventCount, with: 0) }
 
     func accept(_ arriving: ArrivingGateway) {
         // Disjoint from the numbers of `LinkTable`, and not in use.

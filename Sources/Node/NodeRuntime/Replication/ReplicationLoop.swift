@@ -91,7 +91,7 @@ final class ReplicationLoop: LinkOwner {
 
     private func noteWorkers() {
         for worker in shared.workers {
-            plane.noteWorkers(activeAt: Instant(nanoseconds: worker.turnedAt.load(ordering: .relaxed)))
+            plane.noteWorkers(activeAt: Instant(nanoseconds: worker.workedAt.load(ordering: .relaxed)))
         }
     }
 
