@@ -17,6 +17,13 @@ import Testing
         #expect(tracker.version == .oldest && tracker.storedVersion == .second)
     }
 
+    @Test func `the digest follows the settings`() {
+        var tracker = tracker()
+        #expect(tracker.digest == CommonSettings.digest(of: settings(1).text))
+        _ = tracker.adopt(settings(2), now: .at(0))
+        #expect(tracker.digest == CommonSettings.digest(of: settings(2).text))
+    }
+
     @Test func `after a finalization, a report with the previous size of CAS values is no difference for a while`() {
         var (tracker, short) = (tracker(), settings(1))
         short.hasShortUniques = true

@@ -24,6 +24,7 @@ package struct OverloadWatch: Sendable {
 
     /// Takes the nodes that have missed a ping. Call it regularly.
     package mutating func advance(late nodes: [NodeID], now: Instant) {
+        if nodes.isEmpty, late.isEmpty, slow.isEmpty, disconnected.isEmpty { return }
         func isRecent(_ entry: (key: NodeID, value: Instant)) -> Bool {
             now.milliseconds(since: entry.value) < Self.memoryMilliseconds
         }

@@ -30,7 +30,8 @@ package struct SilenceWatch: Sendable {
 
     /// A message came from another voter.
     package mutating func hear(_ voter: NodeID, now: Instant) {
-        heard = heard.filter { $0.voter != voter && !isOverdue($0.at, now) }
+        let overdue = configuration.overdueMilliseconds
+        heard.removeAll { $0.voter == voter || now.milliseconds(since: $0.at) >= overdue }
         heard.append((voter, now))
     }
 

@@ -105,9 +105,6 @@ extension ClusterState {
     var replicas: Int { Int(profiles.settings.replicas) }
     var partition: PartitionPolicy { profiles.settings.partition }
 
-    /// What this node is configured with, which may differ from `clusterSettings`.
-    var ownSettings: ClusterSettings { configuration.ownSettings(at: clusterVersion) }
-
     var compression: CompressionMode {
         configuration.changeable.compression.mode(replicas: replicas, hasPeer: peers.hasStoringPeer)
     }

@@ -15,6 +15,8 @@ import SliceTable
 package struct ClusterState: ~Copyable {
     private let inPlace = InPlace()
     private(set) var configuration: ControlConfiguration
+    /// What this node is configured with at the present cluster version, which may differ from the cluster's settings.
+    private(set) var ownSettings: ClusterSettings
     var membership: Membership
     var peers: PeerTable
     var localLog: LocalLog
@@ -63,7 +65,9 @@ package struct ClusterState: ~Copyable {
         let clusterID = local.log.table.clusterID ?? memory.clusterID
         localLog = consume local
         let version = max(storedVersion, .oldest)
-        let settings = profile?.settings ?? configuration.ownSettings(at: version)
+        let configured = configuration.ownSettings(at: version)
+        ownSettings = configured
+        let settings = profile?.settings ?? configured
         profiles = ProfileTracker(storedVersion: storedVersion, settings: settings)
         var own = own
         own.protocolVersion = version.peerProtocol
@@ -94,6 +98,7 @@ package struct ClusterState: ~Copyable {
 
     mutating func adopt(_ settings: ChangeableSettings) {
         configuration.changeable = settings
+        ownSettings = configuration.ownSettings(at: clusterVersion)
         membership.waitForAbsent(milliseconds: settings.rereplicationDelayMilliseconds)
     }
 
@@ -106,6 +111,7 @@ package struct ClusterState: ~Copyable {
 
     mutating func setVersion(_ version: ClusterVersion, _ call: inout ControlCall) {
         profiles.setVersion(version, now: call.now.instant)
+        ownSettings = configuration.ownSettings(at: clusterVersion)
         if configuration.changeable.hasShortUniques == nil { profiles.expectDefaultUniques() }
         call.effects.append(.storeVersion(version))
         applyPartitionPolicy()

@@ -68,7 +68,7 @@ struct NodeReporter: Sendable {
         guard let digests = commonDigests else { return nil }
         var diagnostics = NodeDiagnostics()
         diagnostics.digests = digests
-        diagnostics.followedDigest = CommonSettings.digest(of: cluster.profiles.settings.text)
+        diagnostics.followedDigest = cluster.profiles.digest
         diagnostics.savedSliceWaitSeconds = UInt32(clamping: cluster.savedSliceWaitSeconds(now: now))
         diagnostics.hasGatewayTimeouts =
             gatewayTimeoutsAt.map { now.milliseconds(since: $0) < Self.gatewayTimeoutMilliseconds } ?? false

@@ -9,7 +9,11 @@ struct ProfileTracker: Sendable {
     /// while the node has no log, and until an old log is raised.
     private(set) var storedVersion: ClusterVersion
     /// The cluster's settings: the log's, or those of this node's start while the log records none.
-    private(set) var settings: ClusterSettings
+    private(set) var settings: ClusterSettings {
+        didSet { digest = CommonSettings.digest(of: settings.text) }
+    }
+    /// The digest of `settings`, which each report carries.
+    private(set) var digest: UInt16
     /// When `settings` last changed.
     private(set) var adoptedAt: Instant?
     /// When this process saw an upgrade finalized.
@@ -19,6 +23,7 @@ struct ProfileTracker: Sendable {
     init(storedVersion: ClusterVersion, settings: ClusterSettings) {
         self.storedVersion = storedVersion
         self.settings = settings
+        digest = CommonSettings.digest(of: settings.text)
     }
 
     /// The version whose formats this node uses.
