@@ -79,6 +79,22 @@ import Testing
         #expect(try !isLed())
     }
 
+    @Test func `only a single node sleeps from one ping to the next`() throws {
+        func longestSleep(_ nodes: Nodes) -> UInt64 {
+            nodes.pass(3000)
+            var longest: UInt64 = 0
+            for _ in 0..<100 {
+                nodes.pass(10)
+                longest = max(longest, nodes[0].nextDeadline.milliseconds(since: nodes[0].present))
+            }
+            return longest
+        }
+        let configuration = ClusterLogConfiguration()
+        let (single, pair) = (try Nodes(voters: 1), try Nodes(voters: 1, others: 1))
+        #expect(longestSleep(single) > configuration.lookMilliseconds)
+        #expect(longestSleep(pair) <= configuration.raft.heartbeatMilliseconds)
+    }
+
     @Test func `a large cluster limits extra pings, and sends none to silent voters`() throws {
         let nodes = try Nodes(voters: 1, others: 11)
         nodes.pass(3000)

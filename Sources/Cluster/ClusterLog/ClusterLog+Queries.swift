@@ -45,8 +45,15 @@ extension ClusterLog {
 
     package var nextDeadline: Instant {
         if unreadable != nil { return .distantFuture }
-        let next = min(raft.nextDeadline, lease.ping.due, look.due)
+        // A leader without followers need not wake up for heartbeats.
+        let next = min(isAlone && !isWriting ? .distantFuture : raft.nextDeadline, lease.ping.due, look.due)
         return isFed ? min(next, feed.nextPull) : next
+    }
+
+    /// Whether this node leads a log that no other node takes part in.
+    package var isAlone: Bool {
+        members.count == 1 && raft.isLeader && raft.newestVoters.all.allSatisfy { $0 == id }
+            && raft.learners.allSatisfy { $0 == id }
     }
 
     /// Whether `advance` has something to do, for a node that is awake anyway.

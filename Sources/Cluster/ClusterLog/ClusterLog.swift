@@ -159,6 +159,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         savedSlices.note(members)
         self.desired = desired
         mayHaveLostSlices = true
+        look.bringForward(to: now.advanced(byMilliseconds: configuration.lookMilliseconds))
     }
 
     /// Sets the nodes that have left or were forgotten.
@@ -183,7 +184,7 @@ package struct ClusterLog: ~Copyable, Sendable {
             askMembers(now, &effects)
         }
         if look.mayRun(at: now) {
-            look.repeats(after: configuration.lookMilliseconds, from: now)
+            look.repeats(after: lookMilliseconds(now), from: now)
             feedServer.advance(to: now)
             if savedSlices.expire(now: now) { mayHaveLostSlices = true }
             forkIfDue(now, &effects)
@@ -198,6 +199,19 @@ package struct ClusterLog: ~Copyable, Sendable {
         // What the leader changed may be due at once.
         advanceRaft(now, &effects)
         finish(now, &effects)
+    }
+
+    /// A single node that serves has no silence to watch and no entry to propose, so it checks only when it pings.
+    private func lookMilliseconds(_ now: Instant) -> UInt64 {
+        let isAtRest =
+            isAlone && leaseUntil > now && !mayHaveLostSlices && applied.table.unfinishedEnds.isEmpty
+            && applied.table.activeGenerations.count == 1
+        return isAtRest ? configuration.leases.pingMilliseconds : configuration.lookMilliseconds
+    }
+
+    /// A single node has nobody to wait for, so the next step of its start follows without the usual interval.
+    private mutating func lookSoonIfAlone(_ now: Instant) {
+        if isAlone { look.bringForward(to: now.advanced(byMilliseconds: 2)) }
     }
 
     /// Handles a message from another node's present generation.
@@ -388,6 +402,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         if let news = applied.takeNews() {
             effects.append(.news(news))
             mayHaveLostSlices = true
+            lookSoonIfAlone(now)
         }
         let confirmed = lease.takeConfirmed(appliedIndex: applied.index, voters: applied.voters)
         if !confirmed.isEmpty { effects.append(.confirmed(confirmed)) }
@@ -633,6 +648,7 @@ package struct ClusterLog: ~Copyable, Sendable {
         }
         guard leaderState?.term != raft.term else { return }
         leaderState = LeaderState(term: raft.term, applied.table, configuration, now: now)
+        lookSoonIfAlone(now)
         // What this node proposed about its own generation before it led was lost.
         guard predecessor != nil, !isRegistered else { return }
         registration.retry(now: now)

@@ -190,6 +190,7 @@ package struct ControlPlane: ~Copyable {
 
     /// A gateway reports that requests of its clients have timed out.
     package mutating func noteGatewayTimeouts(now: Instant) { reporter.noteGatewayTimeouts(now: now) }
+    package mutating func noteActivity(now: Instant) { ticks.noteActivity(cluster, now: now) }
     package mutating func note(problems: RequestProblems) { reporter.note(problems: problems) }
     package mutating func noteDescriptors(areShort: Bool) { reporter.noteDescriptors(areShort: areShort) }
     package mutating func note(diskTier: DiskTierReport) { cluster.peers.note(diskTier: diskTier) }

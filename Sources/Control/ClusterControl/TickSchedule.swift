@@ -10,8 +10,10 @@ struct TickSchedule: Sendable {
     /// True if the passage of time alone can change neither the ring nor the member list given to the log.
     private(set) var areMembersSettled = false
     private(set) var pauses: OwnPauses
+    /// When clients were last active, or an event last brought a tick forward.
+    private var activeAt: Instant
 
-    init(now: Instant) { (ticking, pauses) = (Routine(due: now), OwnPauses(now: now)) }
+    init(now: Instant) { (ticking, pauses, activeAt) = (Routine(due: now), OwnPauses(now: now), now) }
 
     var due: Instant { ticking.due }
 
@@ -30,7 +32,11 @@ struct TickSchedule: Sendable {
     /// - Parameter isBusy: whether an operation is in progress that needs frequent ticks.
     mutating func scheduleNext(_ cluster: borrowing ClusterState, isStopping: Bool, isBusy: Bool, now: Instant) {
         if !isStopping, !isBusy, now.milliseconds(since: cluster.peers.changedAt) >= Self.quietAfterMilliseconds {
-            ticking.repeats(after: cluster.configuration.quietTickMilliseconds, from: now)
+            // A pause of a single node without clients concerns nobody, so it need not tick to notice one.
+            let isUnused = cluster.log.isAlone && now.milliseconds(since: activeAt) >= Self.quietAfterMilliseconds
+            let interval =
+                isUnused ? cluster.configuration.reportMilliseconds : cluster.configuration.quietTickMilliseconds
+            ticking.repeats(after: interval, from: now)
         } else {
             ticking = Routine(due: Self.soon(cluster, isStopping: isStopping, now: now))
         }
@@ -39,7 +45,15 @@ struct TickSchedule: Sendable {
     mutating func bringForward(_ cluster: borrowing ClusterState, isStopping: Bool, concernsMembers: Bool, now: Instant)
     {
         if concernsMembers { areMembersSettled = false }
+        activeAt = now
         ticking.bringForward(to: Self.soon(cluster, isStopping: isStopping, now: now))
+    }
+
+    /// Clients are active, or the settings have changed.
+    mutating func noteActivity(_ cluster: borrowing ClusterState, now: Instant) {
+        activeAt = now
+        guard cluster.log.isAlone else { return }
+        ticking.bringForward(to: now.advanced(byMilliseconds: cluster.configuration.quietTickMilliseconds))
     }
 
     /// Clients may wait for each step of a stop, and few nodes stop at a time, so a stop has the pace of a small cluster.

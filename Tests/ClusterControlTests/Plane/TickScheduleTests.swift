@@ -18,6 +18,17 @@ import Testing
         #expect(interval(at: 5000, isBusy: true) == short && interval(at: 5000, isStopping: true) == short)
     }
 
+    @Test func `a single node ticks seldom only while nothing uses it`() throws {
+        let (node, configuration) = (try SoleNode(), ControlConfiguration())
+        var ticks = TickSchedule(now: .at(0))
+        ticks.scheduleNext(node.plane.cluster, isStopping: false, isBusy: false, now: .at(30_000))
+        #expect(ticks.due == .at(30_000 + configuration.reportMilliseconds))
+        ticks.noteActivity(node.plane.cluster, now: .at(30_000))
+        #expect(ticks.due == .at(30_000 + configuration.quietTickMilliseconds))
+        ticks.scheduleNext(node.plane.cluster, isStopping: false, isBusy: false, now: .at(34_000))
+        #expect(ticks.due == .at(34_000 + configuration.quietTickMilliseconds))
+    }
+
     @Test func `only an event about the members makes ticks refresh the ring again`() throws {
         let node = try SoleNode()
         var ticks = TickSchedule(now: .at(0))

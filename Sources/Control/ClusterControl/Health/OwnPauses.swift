@@ -2,7 +2,7 @@ import ClusterCore
 
 /// Notices when this process did not run, so that `status` does not blame a disk or another member for that time.
 ///
-/// The control thread has a deadline at least every 60 ms. If it is late for one, it was paused since its last call.
+/// The control thread has a deadline at least every 60 ms, unless the node is alone and idle. If it is late for one, it was paused since its last call.
 struct OwnPauses: Sendable {
     /// A timer may be this late on an idle machine.
     private static let latenessMillisecondsMax: UInt64 = 20

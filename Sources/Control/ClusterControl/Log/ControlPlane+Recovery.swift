@@ -15,8 +15,7 @@ extension ControlPlane {
         let resumes = !membership.isJoined && log.table.branches.all.last?.founder == log.nodeGeneration
         if resumes { withMembership(&call) { _ = $0.formWithoutMajority(now: $1, effects: &$2) } }
         guard membership.isJoined, !cluster.localLog.isBeingReplaced else { return }
-        let mayRecover = recovery.accountForMembers(cluster, &call)
-        cluster.localLog.log.areMembersAccountedFor = mayRecover
+        cluster.localLog.log.areMembersAccountedFor = recovery.accountForMembers(cluster, &call)
         guard leaseUntil <= call.now.instant else { return }
         if recovery.isFoundingDue(cluster, now: call.now.instant) { bootstrap(&call) }
         if recovery.takeForcedBootstrap(cluster, now: call.now.instant) { forceBootstrap(&call) }

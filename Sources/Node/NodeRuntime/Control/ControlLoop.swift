@@ -14,7 +14,7 @@ import Synchronization
 final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     /// The minimum interval between log lines about refused logins.
     static let loginLogMilliseconds: UInt64 = 60_000
-    /// The minimum interval at which the control plane learns how many writes have failed.
+    /// The minimum interval at which the control plane learns how many writes have failed, and whether clients are active.
     private static let refusalCountMilliseconds: UInt64 = 250
 
     let loop: EventLoop
@@ -44,6 +44,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     private var pause: ClientPause
     private var descriptors: DescriptorBudget
     private var nextRefusalCount = Instant(nanoseconds: 0)
+    /// The latest `WorkerPort.workedAt` that the control plane knows of.
+    private var workedAt: UInt64 = 0
 
     init(
         loop: EventLoop,
@@ -150,6 +152,8 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
         if nextRefusalCount <= loop.now.instant {
             nextRefusalCount = loop.now.instant.advanced(byMilliseconds: Self.refusalCountMilliseconds)
             plane.note(refusedWrites: shared.refusedWriteCount)
+            let worked = shared.workers.reduce(0) { max($0, $1.workedAt.load(ordering: .relaxed)) }
+            if Swift.exchange(&workedAt, with: worked) != worked { plane.noteActivity(now: loop.now.instant) }
         }
         if plane.mayAdvance(to: loop.now.instant) { tell { $0.advance(&$1) } }
         if let relays = paths.advance(to: loop.now.instant) {
@@ -220,6 +224,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             descriptors.settings = settings
             budgetDescriptors(observer.log)
             tell { plane, _ in plane.adopt(settings.control) }
+            plane.noteActivity(now: loop.now.instant)
         case .inquire(let node, let target, let reply):
             if let id = tell({ $0.ask(node: node, target, &$1) }) { inquiries[id] = reply } else { reply(nil) }
         case .answered(let id, let answer, let peer): tell { $0.answer(id, answer, to: peer, &$1) }
