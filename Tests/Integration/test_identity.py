@@ -35,6 +35,17 @@ class SeedTest(RecipeTest):
         self.assert_service(cluster, "reinstalled seed", since=started)
         self.assert_nothing_lost(cluster)
 
+    def test_a_drained_first_node_that_returns_blank_waits_for_the_other_nodes_of_its_host(self) -> None:
+        # No link is dialed to a drained node, so only the rare calls to a missing seed reach it.
+        cluster = self.cluster(start=False, seeds=False)
+        n1, n2, n3 = cluster.nodes
+        recipes.set_seeds([n2, n3], [n1])
+        self.start_settled(cluster, n1, n2, n3)
+        self.drain(cluster, n1)
+        recipes.wipe(n1)
+        self.start_settled(cluster, n1)
+        self.assertEqual(cluster.log_tail("n1", 10_000).count("bootstrapped a new cluster"), 1)
+
     @support.long
     def test_a_cluster_restarts_after_most_of_its_seeds_were_drained(self) -> None:
         cluster = self.cluster(5, start=False)

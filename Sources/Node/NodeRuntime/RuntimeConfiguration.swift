@@ -83,7 +83,7 @@ package struct RuntimeConfiguration: Sendable {
     package var addressGuard: AddressGuard?
 
     /// Whether the node knows no other, and so will soon answer by itself.
-    var startsAlone: Bool { seeds.isEmpty && (memory.members ?? []).isEmpty }
+    package var startsAlone: Bool { seeds.isEmpty && (memory.members ?? []).isEmpty }
 
     /// Whether the client port listens from the start; see `ClientPort`.
     package var opensPortFirst: Bool { startsAlone || memory.members != nil }

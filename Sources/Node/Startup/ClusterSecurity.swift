@@ -63,7 +63,7 @@ package enum ClusterSecurity {
 
     /// Throws if a node or a gateway is connected to the running node, which isolation would cut off.
     package static func requireNoPeers(_ settings: NodeSettings) throws(CommandError) {
-        if TCPTable.localPorts(in: .established).contains(settings.clusterListen.port) { throw needsKey(settings) }
+        if SocketTable.tcpPorts(in: .established).contains(settings.clusterListen.port) { throw needsKey(settings) }
     }
 
     private static func needsKey(_ settings: NodeSettings) -> CommandError {

@@ -139,7 +139,7 @@ package struct StartPlan {
     /// `henge config print`: the settings of a start, or of the node that runs with them. It drops root's privileges too.
     package static func predict(_ given: ResolvedSettings) throws -> ResolvedSettings {
         let resolved = try UserSwitch(given, createsHome: false).resolved
-        return try DefaultPorts(predicting: resolved, listening: TCPTable.localPorts(in: .listening)).resolved
+        return try DefaultPorts(predicting: resolved, listening: SocketTable.tcpPorts(in: .listening)).resolved
     }
 
     /// `henge config check`: beside a node that may be running, and perhaps as another user.

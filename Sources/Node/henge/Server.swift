@@ -119,6 +119,7 @@ enum Server {
             if queuesClients { try listeners.queueClients(at: configuration.clientPlaces) }
             return try listeners.clusterSockets(configuration)
         }
+        LocalNodes.hastenBootstrap(&configuration)
         let opener = StoreOpener(settings, configuration.store, after: directory.lastGeneration, logger: logger)
         var opened = opener.open(manifest) { service.extendTimeout("loading the saved store") }
         diskOpener.recover(&opened, from: disk) { service.extendTimeout("reading the disk tier") }
