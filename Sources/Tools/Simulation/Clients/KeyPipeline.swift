@@ -54,7 +54,9 @@ struct KeyPipeline {
         if case .values(let values) = answer { reply = values.first?.text ?? "END" }
         let isFound: Bool
         switch step {
-        case .set(let value): return item = (value, command.invoked)
+        case .set(let value):
+            item = (value, command.invoked)
+            return
         case .add(let value):
             isFound = reply != "STORED"
             if !isFound { item = (value, command.invoked) }

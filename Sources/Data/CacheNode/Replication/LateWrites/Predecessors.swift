@@ -27,7 +27,13 @@ enum Predecessors {
     /// Records a write that has changed nothing. The replicas get the record with the next write of its pipeline, so only one
     /// in a row gets a record.
     @inline(never)
-    static func noteUnchanged(_ frame: RequestFrame, _ head: ReplyHead, _ slice: Int, _ core: inout ShardCore, _ now: Now) {
+    static func noteUnchanged(
+        _ frame: RequestFrame,
+        _ head: ReplyHead,
+        _ slice: Int,
+        _ core: inout ShardCore,
+        _ now: Now
+    ) {
         let request = CarriedOut(requestID: frame.requestID, head)
         guard !request.hasChangedItem,
             frame.predecessor == 0 || record(before: frame, slice, core)?.hasChangedItem == true
