@@ -285,10 +285,13 @@ enum FrameSamples {
             5, 8, version(&random), 9
         )
         (lease.revokesAll, lease.revoked) = (Bool.random(using: &random), [random.next(), random.next()])
+        (request.dropsBeforeWrites, lease.knowsReasons) = (true, true)
         return bytes(1...60, &random).withUnsafeBytes { key in
             var (wish, grant) = (GrantRequest(key: key), GrantFrame(link: 3, key: key))
             (wish.unique, wish.validator) = (Bool.random(using: &random) ? random.next() : nil, random.next())
             (wish.valueBytesMax, wish.reads) = (10, 11)
+            (wish.reason, wish.token, wish.omittedBytesMin) = (.refetch, 16, 17)
+            (grant.token, grant.coversWrites) = (16, true)
             (grant.content, grant.endMilliseconds, grant.validator, grant.unique) = (.value, 12, random.next(), 13)
             (grant.flags, grant.expiry, grant.metaFlags, grant.value) = (14, 15, .encodedKey, key)
             return [frame(request.append), frame(lease.append), frame(wish.append), frame(grant.append)]

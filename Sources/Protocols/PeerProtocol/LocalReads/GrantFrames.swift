@@ -2,6 +2,19 @@ package import ClusterCore
 
 /// A gateway's worker asks for the right to answer the reads of a key, or renews it. `key` points into the frame.
 package struct GrantRequest {
+    package enum Reason: UInt8, Sendable {
+        /// The holder wants every key. Release 0.6 names no reason, and knows none of the fields that follow it.
+        case unconditional = 0
+        /// The holder knows nothing of the key, so the node judges whether it is often written.
+        case firstRead = 1
+        /// Several reads have found `unique`.
+        case stable = 2
+        /// The key was in use when its previous grant ended.
+        case refetch = 3
+        /// The holder has a grant, and has answered a read with it.
+        case renewal = 4
+    }
+
     package var key: UnsafeRawBufferPointer
     /// The CAS unique that its reads have found, 0 for a miss. Another state is not granted. Nil takes any.
     package var unique: UInt64?
@@ -11,6 +24,11 @@ package struct GrantRequest {
     package var valueBytesMax: UInt32 = 0
     /// The local reads of the key since the previous request.
     package var reads: UInt32 = 0
+    package var reason = Reason.unconditional
+    /// It rises with each of the holder's requests, and the answer repeats it.
+    package var token: UInt64 = 0
+    /// A value of this length or more is omitted, because the read that follows the request brings it.
+    package var omittedBytesMin = UInt32.max
 
     package init(key: UnsafeRawBufferPointer) { self.key = key }
 
@@ -21,6 +39,9 @@ package struct GrantRequest {
         buffer.appendInteger(validator)
         buffer.appendInteger(valueBytesMax)
         buffer.appendInteger(reads)
+        buffer.append(reason.rawValue)
+        buffer.appendInteger(token)
+        buffer.appendInteger(omittedBytesMin)
         Frame.endFields(start, in: &buffer)
         buffer.append(key)
         Frame.end(start, in: &buffer)
@@ -32,6 +53,10 @@ package struct GrantRequest {
         let (hasUnique, known) = (try fields.integer(UInt8.self) != 0, try fields.integer(UInt64.self))
         unique = hasUnique ? known : nil
         (validator, valueBytesMax, reads) = (try fields.integer(), try fields.integer(), try fields.integer())
+        if fields.remaining > 0 {
+            reason = Reason(rawValue: try fields.integer()) ?? .unconditional
+            (token, omittedBytesMin) = (try fields.integer(), try fields.integer())
+        }
         key = try reader.rest()
         guard !key.isEmpty, key.count <= RequestFrame.keyBytesMax else { throw MalformedBytes() }
     }
@@ -43,7 +68,7 @@ package struct GrantFrame {
         case refusal = 0
         case miss = 1
         case value = 2
-        /// The request's validator is current, so the value is omitted.
+        /// The value is omitted, because the request's validator is current or a read brings it.
         case unchanged = 3
     }
 
@@ -58,6 +83,10 @@ package struct GrantFrame {
     /// In Unix seconds; 0 is never.
     package var expiry: UInt32 = 0
     package var metaFlags: MetaFlags = []
+    /// That of the request; 0 from release 0.6, whose writes also wait for the holder that has sent them.
+    package var token: UInt64 = 0
+    /// Whether the grant also covers the results of the holder's own writes; see `RequestFrame.keepsGrant`.
+    package var coversWrites = false
     package var key: UnsafeRawBufferPointer
     package var value = UnsafeRawBufferPointer(start: nil, count: 0)
 
@@ -74,6 +103,8 @@ package struct GrantFrame {
         buffer.appendInteger(expiry)
         buffer.append(metaFlags.rawValue)
         buffer.append(UInt8(truncatingIfNeeded: key.count))
+        buffer.appendInteger(token)
+        buffer.append(coversWrites ? 1 : 0)
         Frame.endFields(start, in: &buffer)
         buffer.append(key)
         buffer.append(value)
@@ -90,6 +121,22 @@ package struct GrantFrame {
         (flags, expiry, metaFlags) = (try fields.integer(), try fields.integer(), try fields.metaFlags())
         key = try reader.bytes(Int(try fields.integer(UInt8.self)))
         guard !key.isEmpty, key.count <= RequestFrame.keyBytesMax else { throw MalformedBytes() }
+        if fields.remaining > 0 {
+            (token, coversWrites) = (try fields.integer(), try fields.integer(UInt8.self) != 0)
+        }
         value = try reader.rest()
+    }
+}
+
+extension RequestFrame {
+    /// Whether the key's state after this write follows from the request and a successful reply. Its sender then keeps its
+    /// grant unless that is revoked, so holders and nodes of all releases must agree on this.
+    package var keepsGrant: Bool {
+        switch verb {
+        case .set, .add, .replace, .compareAndSet, .delete:
+            parameters.options.isSubset(of: [.compares, .omitsValue]) && cacheAside == .none && exptime >= 0
+                && abandonedAgeMilliseconds == 0
+        default: false
+        }
     }
 }

@@ -10,6 +10,8 @@ package struct LeaseRequest: Hashable, Sendable {
     /// The local reads of this node's keys since the previous request.
     package var hits: UInt32 = 0
     package var misses: UInt32 = 0
+    /// The worker stops reading a key locally before it sends a write of it, unlike those of release 0.6.
+    package var dropsBeforeWrites = false
 
     package init() {}
 
@@ -20,6 +22,7 @@ package struct LeaseRequest: Hashable, Sendable {
         buffer.appendInteger(token)
         buffer.appendInteger(hits)
         buffer.appendInteger(misses)
+        buffer.append(dropsBeforeWrites ? 1 : 0)
         Frame.endFields(start, in: &buffer)
         Frame.end(start, in: &buffer)
     }
@@ -29,6 +32,7 @@ package struct LeaseRequest: Hashable, Sendable {
         var fields = try reader.fields()
         (link, confirmed, token) = (try fields.integer(), try fields.integer(), try fields.integer())
         (hits, misses) = (try fields.integer(), try fields.integer())
+        if fields.remaining > 0 { dropsBeforeWrites = try fields.integer(UInt8.self) != 0 }
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
 }
@@ -48,6 +52,8 @@ package struct LeaseFrame: Hashable, Sendable {
     /// After a refusal: for how long the worker is to ask for nothing.
     package var pauseMilliseconds: UInt32 = 0
     package var revokesAll = false
+    /// The node knows `GrantRequest.reason`. Release 0.6 would grant the first read of any key.
+    package var knowsReasons = false
     /// The hashes of the revoked keys.
     package var revoked: [UInt64] = []
 
@@ -62,6 +68,7 @@ package struct LeaseFrame: Hashable, Sendable {
         buffer.appendInteger(unixMilliseconds)
         buffer.appendInteger(pauseMilliseconds)
         buffer.append(revokesAll ? 1 : 0)
+        buffer.append(knowsReasons ? 1 : 0)
         Frame.endFields(start, in: &buffer)
         for hash in revoked { buffer.appendInteger(hash) }
         Frame.end(start, in: &buffer)
@@ -74,6 +81,7 @@ package struct LeaseFrame: Hashable, Sendable {
         (endMilliseconds, unixMilliseconds) = (try fields.integer(), try fields.version())
         pauseMilliseconds = try fields.integer()
         revokesAll = try fields.integer(UInt8.self) != 0
+        if fields.remaining > 0 { knowsReasons = try fields.integer(UInt8.self) != 0 }
         while reader.remaining > 0 { revoked.append(try reader.integer()) }
     }
 }
