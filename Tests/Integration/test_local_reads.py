@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import signal
 import subprocess
@@ -59,6 +60,33 @@ class LocalReadsTest(Gateways):
         self.hold(gateway, "user:1", "old")
         cluster.run("flush", "--prefix", "user:", "--yes", via="n1").check_returncode()
         self.assertIsNone(text.get("user:1"))
+
+    def test_a_gateway_keeps_its_own_writes_and_a_session_delays_one_write_at_most(self) -> None:
+        cluster = self.cluster()
+        gateway = self.gateway(cluster, "--local-reads", "--workers", 1)
+        talk, direct = self.talk(gateway.client), self.talk(cluster.nodes[0].client)
+        warm = "get " + " ".join(f"warm:{number}" for number in range(30))
+        keys = (f"k{number}" for number in itertools.count())
+
+        def keeps_refill() -> bool:
+            key = next(keys)
+            talk.ask(warm, end="END")
+            before = gateway.metrics()[LOCAL]
+            self.assertIsNone(talk.get(key))
+            self.assertEqual(talk.ask(f"add {key} 5 900 1\r\nv"), "STORED")
+            reply = talk.ask(f"gets {key}", end="END")
+            is_local: bool = gateway.metrics()[LOCAL] > before
+            self.assertEqual(talk.ask(f"mg {key} h"), "HD h1")
+            self.assertEqual(reply, direct.ask(f"gets {key}", end="END"))
+            self.assertRegex(talk.ask(f"mg {key} t"), r"^HD t(900|8\d\d)$")
+            return is_local
+
+        soon("a local read of a refill", keeps_refill)
+        self.assertEqual(total(cluster, "henge_local_revocations_total"), 0)
+        for number in range(50):
+            self.assertEqual(talk.get("session"), str(number - 1) if number else None)
+            self.assertEqual(direct.set("session", str(number)), "STORED")
+        self.assertLessEqual(total(cluster, "henge_local_revocations_total"), 1)
 
     def test_top_counts_local_reads_and_shows_their_share(self) -> None:
         cluster = self.cluster(1)

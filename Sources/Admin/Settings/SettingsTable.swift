@@ -294,8 +294,8 @@ package enum SettingsTable {
             group: .clients,
             roles: [.node, .gateway],
             help: """
-                with --local-reads, hold a key that was read three times and has not changed for this long; 0 holds every \
-                key from its first read
+                with --local-reads, hold a key that was read three times and has not changed for this long; up to 1s, rarely \
+                written keys are held from their first read, and with 0 all keys are
                 """
         ),
         Setting(

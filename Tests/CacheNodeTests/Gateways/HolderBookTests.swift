@@ -14,25 +14,50 @@ import Testing
         book.advance(turn.context)
     }
 
-    private func lease(_ number: UInt32) -> LeaseFrame? {
+    private func lease(_ number: UInt32, dropsBeforeWrites: Bool = true) -> LeaseFrame? {
         var request = LeaseRequest()
-        request.token = 1
+        (request.token, request.dropsBeforeWrites) = (1, dropsBeforeWrites)
         return book.serve(request, on: HolderLink(worker: 0, number: number), tenants: nil, &turn)
     }
 
     @Test(arguments: [256, 257])
     func `a holder with too many unsent revocations loses all its grants`(count: Int) throws {
         #expect(lease(1)?.revokesAll == true)
-        let bit = try #require(book.bit(of: HolderLink(worker: 0, number: 1), now: turn.now.instant))
-        for hash in 1...UInt64(count) { _ = book.revoke(hash, tenant: 0, at: bit, &turn) }
+        let holder = try #require(book.grantee(on: HolderLink(worker: 0, number: 1), now: turn.now.instant))
+        for hash in 1...UInt64(count) { _ = book.revoke(hash, tenant: 0, at: holder, &turn) }
         let frame = try #require(lease(1))
         #expect(frame.revokesAll == (count > 256) && frame.revoked.count == (count > 256 ? 0 : count))
+    }
+
+    @Test func `a key with one holder is not revoked at those that share its bit`() throws {
+        for number in 1...200 as ClosedRange<UInt32> { _ = lease(number) }
+        let holder = try #require(book.grantee(on: HolderLink(worker: 0, number: 70), now: turn.now.instant))
+        _ = book.revoke(7, tenant: 0, at: holder, &turn)
+        let told = (1...200 as ClosedRange<UInt32>).filter { lease($0)?.revoked == [7] }
+        #expect(told == [70])
+    }
+
+    @Test func `a write waits for the holder that shares a bit with its sender`() throws {
+        for number in 1...65 as ClosedRange<UInt32> { _ = lease(number) }
+        let now = turn.now.instant
+        let own = try #require(book.grantee(on: HolderLink(worker: 0, number: 1), now: now))
+        let other = try #require(book.grantee(on: HolderLink(worker: 0, number: 65), now: now))
+        let writer = try #require(book.writer(on: HolderLink(worker: 0, number: 1)))
+        let alone = book.revoke(7, tenant: 0, at: own, &turn)
+        #expect(book.isPending(alone, now: now) && !book.isPending(alone, besides: writer, now: now))
+        let shared = book.revoke(8, tenant: 0, at: own.union(other), besides: writer, &turn)
+        #expect(book.isPending(shared, besides: writer, now: now))
+    }
+
+    @Test func `the writes of a holder of the previous release wait for it too`() {
+        _ = lease(2, dropsBeforeWrites: false)
+        #expect(book.writer(on: HolderLink(worker: 0, number: 2)) == nil)
     }
 
     @Test func `holders beyond the limit get no lease until silent ones are forgotten`() {
         let leased = (1...32_769 as ClosedRange<UInt32>).count { lease($0)?.endMilliseconds != 0 }
         #expect(leased == 32_768 && book.statistics.overflows == 1)
-        turn.context.now.instant = turn.now.instant.advanced(byMilliseconds: 61_000)
+        turn.context.now.instant = turn.now.instant.advanced(byMilliseconds: 601_000)
         book.advance(turn.context)
         #expect(lease(32_769)?.endMilliseconds != 0 && book.statistics.holders == 1)
     }

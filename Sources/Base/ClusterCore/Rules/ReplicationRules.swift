@@ -206,6 +206,24 @@ package struct ReplicationRules: RuleSet {
     package var grantsSpareDelayedFlushes = true
     /// Only a key whose version has not changed between its reads is granted.
     package var grantsNeedStableKeys = true
+    /// The first read of a key that a write has revoked recently is not granted.
+    package var firstReadsSpareWrittenKeys = true
+    /// A write does not wait for the holder that has sent it.
+    package var writesSpareTheirHolder = true
+    /// That holder stops using the key before it sends the write.
+    package var holdersDropBeforeWrites = true
+    /// It also ignores the grants that it has asked for until then.
+    package var writesOutdateGrantRequests = true
+    /// Of its writes that are under way, it keeps only the last.
+    package var holdersKeepOnlyLastWrite = true
+    /// The primary still counts it as a holder of the key.
+    package var keptWritesStayGranted = true
+    /// If the write has revoked the key at that holder too, other writes wait for it.
+    package var writesAwaitEarlierWriters = true
+    /// A write that revokes the key at that holder also waits for the revocation at the others.
+    package var revocationsJoinEarlierOnes = true
+    /// A holder keeps no write of a key that cache-aside protects or observes.
+    package var keptWritesSpareCacheAside = true
     /// A miss of a key that was granted with a value waits as a write does.
     package var missesRevokeGrants = true
     /// So does a flush, for all keys of its slice.

@@ -250,7 +250,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         counters.forwarded += 1
         // Each attempt gets a new id, so that a late response to an earlier one is ignored.
-        forwarder.send(request, as: requests.renumber(id), to: peer, routes, &turn)
+        let attempt = requests.renumber(id)
+        if near.isOn { near.local?.willSend(request, as: attempt, to: peer, routes, &turn) }
+        forwarder.send(request, as: attempt, to: peer, routes, &turn)
         requests.wakeFollowers(of: request)
     }
 

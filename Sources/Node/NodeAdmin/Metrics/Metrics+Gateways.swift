@@ -135,7 +135,7 @@ extension Metrics {
         )
         page.gauge(
             "henge_local_keys",
-            "Keys that are granted for local reads, or were a moment ago.",
+            "Keys that are granted for local reads, or were revoked in the last ten minutes.",
             UInt64(facts.grants.count)
         )
         page.gauge(
@@ -145,7 +145,7 @@ extension Metrics {
         )
         page.gauge(
             "henge_local_holders",
-            "Links of gateways and nodes that have asked for a lease in the last minute.",
+            "Links of gateways and nodes that have asked for a lease in the last ten minutes.",
             UInt64(holders.holders)
         )
         page.counter("henge_local_grants_total", "Grants for local reads that were given or renewed.", shards.grants)

@@ -41,6 +41,21 @@ extension ReplicationControl {
         ),
         .init("grantsSpareDelayedFlushes", \.grantsSpareDelayedFlushes, breaks: .nothingStale, in: .delayedFlush),
         .init("grantsNeedStableKeys", \.grantsNeedStableKeys, breaks: .noNeedlessWait, in: .session),
+        .init("firstReadsSpareWrittenKeys", \.firstReadsSpareWrittenKeys, breaks: .noNeedlessWait, in: .session),
+        .init("writesSpareTheirHolder", \.writesSpareTheirHolder, breaks: .noNeedlessWait, in: .ownWrite),
+        .init("holdersDropBeforeWrites", \.holdersDropBeforeWrites, breaks: .nothingStale, in: .ownAppend),
+        .init("writesOutdateGrantRequests", \.writesOutdateGrantRequests, breaks: .nothingStale, in: .lateGrant),
+        .init("holdersKeepOnlyLastWrite", \.holdersKeepOnlyLastWrite, breaks: .nothingStale, in: .pipelinedWrites),
+        .init("keptWritesStayGranted", \.keptWritesStayGranted, breaks: .nothingStale, in: .keptWrite),
+        .init("writesAwaitEarlierWriters", \.writesAwaitEarlierWriters, breaks: .nothingStale, in: .sharedWrite),
+        .init("revocationsJoinEarlierOnes", \.revocationsJoinEarlierOnes, breaks: .nothingStale, in: .secondWrite),
+        .init(
+            "keptWritesSpareCacheAside",
+            \.keptWritesSpareCacheAside,
+            breaks: .rightReplies,
+            in: .asideDelete,
+            options: "aside=dedicated asideThreads=0"
+        ),
         .init("missesRevokeGrants", \.missesRevokeGrants, breaks: .nothingStale, in: .evicted),
         .init("flushesRevokeGrants", \.flushesRevokeGrants, breaks: .nothingStale, in: .flush),
         .init("handoffsRevokeGrants", \.handoffsRevokeGrants, breaks: .nothingStale, in: .drain),
@@ -53,13 +68,7 @@ extension ReplicationControl {
             in: .restart,
             options: "replicas=0"
         ),
-        .init(
-            "localReadsAwaitKeptDeletes",
-            \.localReadsAwaitKeptDeletes,
-            breaks: .nothingStale,
-            in: .keptDelete,
-            options: "writeTimeout=20"
-        ),
+        .init("localReadsAwaitKeptDeletes", \.localReadsAwaitKeptDeletes, breaks: .nothingStale, in: .keptDelete),
         .init("suspendsSlowHolders", \.suspendsSlowHolders, breaks: .noNeedlessWait, in: .slowHolder),
         .init("limitsLongWaits", \.limitsLongWaits, breaks: .noNeedlessWait, in: .longWaits),
     ]

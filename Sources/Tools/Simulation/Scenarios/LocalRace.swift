@@ -21,8 +21,18 @@ package enum LocalRace: String, CaseIterable, Sendable {
     case drain, stop, reboot, restart
     case flush, delayedFlush, expiry, evicted
     /// States that must not be granted. `asideMiss` needs `aside`.
-    case unreplicated, staleItem, asideMiss, session
-    /// The gateway's own delete fails under a lease. It needs `writeTimeout=20`.
+    case unreplicated, staleItem, asideMiss
+    /// The gateway that holds a key sets it, appends to it, does so while its grant is on the way, or sets it twice at once.
+    case ownWrite, ownAppend, lateGrant, pipelinedWrites
+    /// A node writes the key that the gateway has just set. In `sharedWrite`, the other gateway has held it too.
+    case keptWrite, sharedWrite
+    /// A node writes a key in use while the gateway's own write of it waits for the other gateway.
+    case secondWrite
+    /// The gateway deletes a held key of cache-aside. It needs `aside`.
+    case asideDelete
+    /// The other gateway reads keys for the first time, or one that is written after each read.
+    case firstRead, session
+    /// A delete of another worker of the gateway fails under a lease.
     case keptDelete
     /// One write, or many, wait for a whole lease.
     case slowHolder, longWaits
@@ -34,6 +44,8 @@ struct LocalRaceScript {
 
     private let world: World
     private let gateway: Process
+    /// It has a `localAfterMilliseconds` of 50, and `gateway` has 0.
+    private let cautious: Process
     private let keys: [String]
 
     private var key: String { keys[0] }
@@ -42,7 +54,8 @@ struct LocalRaceScript {
 
     init?(_ world: World) {
         guard world.options.load.hasLocalReads, world.gatewayMachines.count == 2, world.runningMembers.count == 3,
-            world.monitor.replicas <= 1, let gateway = world.gatewayMachines[1].process
+            world.monitor.replicas <= 1, let gateway = world.gatewayMachines[1].process,
+            let cautious = world.gatewayMachines[0].process
         else {
             world.fail(
                 .setUp,
@@ -55,7 +68,7 @@ struct LocalRaceScript {
             topology.desiredOwners(of: Slice.index(of: KeyHash.hash(Array(key.utf8))))
                 .map { topology.peer($0)?.nodeGeneration.node } == (1...topology.ownerCount).map { world.nodes[$0].id }
         }
-        (self.world, self.gateway) = (world, gateway)
+        (self.world, self.gateway, self.cautious) = (world, gateway, cautious)
     }
 
     func run(_ race: LocalRace) {
@@ -66,7 +79,12 @@ struct LocalRaceScript {
         case .write, .cutOff, .lateLease, .slewed, .frozen, .idle, .oldGrant, .newLink: writeHeldKey(race)
         case .isolated, .fenced, .drain, .stop, .reboot, .restart: moveSlice(race)
         case .flush, .delayedFlush, .expiry, .evicted, .keptDelete: removeItem(race)
-        case .unreplicated, .staleItem, .asideMiss, .session: expectNoGrant(race)
+        case .unreplicated, .staleItem, .asideMiss, .asideDelete: expectNoGrant(race)
+        case .ownWrite: keepOwnWrites()
+        case .ownAppend, .lateGrant, .pipelinedWrites, .keptWrite, .sharedWrite: writeAtHolder(race)
+        case .firstRead: holdFirstReads()
+        case .session: alternateReadsAndWrites()
+        case .secondWrite: writeDuringOwnWrite()
         case .slowHolder, .longWaits: delayWrites(race)
         }
         world.setGatewaysCut(false)
@@ -114,9 +132,7 @@ struct LocalRaceScript {
         case .newLink:
             world.setGatewaysCut(true)
             overwrite()
-            for link in world.connections where link.opener === gateway && link.openerThread == 1 && link.target == 1 {
-                world.close(link, by: gateway, gateway.threads[1])
-            }
+            for link in links(toPrimaryFrom: gateway) { world.close(link, by: gateway, gateway.threads[1]) }
             world.finishTurn(gateway, gateway.threads[1])
             world.setGatewaysCut(false)
             hold(other)
@@ -166,6 +182,8 @@ struct LocalRaceScript {
 
     private func removeItem(_ race: LocalRace) {
         if race == .expiry { send("touch \(key) 2", at: 0).finish() }
+        // A kept delete spares an item that may be newer.
+        if race == .keptDelete { world.run(milliseconds: 1000) }
         if race == .delayedFlush {
             send("flush_all 4", at: 0).finish()
             world.run(milliseconds: 1100)
@@ -188,7 +206,7 @@ struct LocalRaceScript {
             send("get \(key)", at: 1).finish()
         case .keptDelete:
             world.setGatewaysCut(true)
-            TextClient(world, at: gateway).send("delete \(key)").finish()
+            failDeleteAtAnotherWorker()
         default:
             world.run(milliseconds: 4000)
             for _ in 0..<3 { get(other).finish() }
@@ -220,19 +238,105 @@ struct LocalRaceScript {
                 world.fail("WRONG REPLY: a miss of a cache-aside key has no bound")
             }
         default:
-            guard let first = world.gatewayMachines[0].process, let shards = world.nodes[1].process?.shards else {
-                return
+            let key = AsideLoad.prefix + "deleted"
+            send("get \(key)\r\nms \(key) 3\r\nold", at: 0).finish()
+            hold(key)
+            sendAtGateway("md \(key)").finish()
+            if isHeld(key) { world.fail("WRONG REPLY: a miss of a cache-aside key has no bound") }
+        }
+    }
+
+    private func keepOwnWrites() {
+        hold(key)
+        for write in ["ms \(key) 3 F7\r\nnew", "md \(key)", "add \(key) 9 2 4\r\nlast"] {
+            renewLease()
+            sendAtGateway(write).finish()
+            guard revocations == 0, let reply = readLocally("gets \(key)", at: gateway) else {
+                return world.fail(.quality(.wait), "NEEDLESS WAIT: a gateway's own write has ended its grant")
             }
-            for _ in 0..<10 {
-                TextClient(world, at: first).send("mg \(key) v\r\nmg \(key) v").finish()
-                TextClient(world, at: first).send("ms \(key) 3\r\nnew").finish()
-                world.run(milliseconds: 60)
+            if reply != send("gets \(key)", at: 1).finish() {
+                world.fail("WRONG REPLY: a gateway has kept another item than the primary")
             }
-            var revocations: UInt64 = 0
-            shards.withEach { revocations += $0.counters.revocations }
-            if revocations > 0 {
-                world.fail(.quality(.wait), "NEEDLESS WAIT: a key that changes between its reads was granted")
+        }
+        world.run(milliseconds: 3000)
+        renewLease()
+        if get(key).finish() != "EN\r\n" { world.fail("STALE: a gateway has returned its own expired write") }
+    }
+
+    private func writeAtHolder(_ race: LocalRace) {
+        if race != .lateGrant { hold(key) }
+        if race == .sharedWrite { for key in [other, key] { holdCautiously(key) } }
+        // The primary returns a link's first write, whose sender does not know its time yet.
+        sendAtGateway("ms \(keys[2]) 3\r\nold").finish()
+        renewLease()
+        let (set, append) = ("ms \(key) 3\r\nold", "ms \(key) 1 MA\r\n+")
+        switch race {
+        case .ownAppend: sendAtGateway(append).finish()
+        case .lateGrant: for client in [get(key), sendAtGateway(append)] { client.finish() }
+        case .pipelinedWrites:
+            for client in [sendAtGateway(set), sendAtGateway("ms \(key) 3\r\nnew")] { client.finish() }
+        default:
+            // The replica's response overtakes whatever the primary sends.
+            delayPrimary(towards: gateway)
+            sendAtGateway(set).finish()
+            overwrite()
+        }
+        expectGone()
+    }
+
+    private func holdFirstReads() {
+        holdCautiously(other)
+        for key in [key, keys[2]] {
+            holdCautiously(other)
+            readLocally("mg \(key) v", at: cautious)
+            if readLocally("mg \(key) v", at: cautious) == nil {
+                world.fail(.quality(.wait), "NEEDLESS WAIT: the second read of \(key) was forwarded")
             }
+        }
+        world.run(milliseconds: 1000)
+        holdCautiously(key)
+        overwrite()
+        // The key was in use, so it is fetched again despite the recent write.
+        world.run(milliseconds: 2)
+        readLocally("mg \(key) v", at: cautious)
+        if readLocally("mg \(key) v", at: cautious) != "VA 3\r\nnew\r\n" {
+            world.fail(.quality(.wait), "NEEDLESS WAIT: a revoked key that was in use was not fetched again")
+        }
+        // Such a grant outlasts that of a first read.
+        world.run(milliseconds: 62_000)
+        holdCautiously(other)
+        if readLocally("mg \(key) v", at: cautious) == nil {
+            world.fail(.quality(.wait), "NEEDLESS WAIT: the grant of a key in use has ended after a minute")
+        }
+    }
+
+    private func writeDuringOwnWrite() {
+        hold(key)
+        for _ in 0..<3 { holdCautiously(key) }
+        // The renewal of the grant shows that the key is in use.
+        world.run(milliseconds: 10_000)
+        for _ in 0..<2 { holdCautiously(key) }
+        hold(key)
+        delayPrimary(towards: cautious)
+        let writer = sendAtGateway("ms \(key) 3\r\nown")
+        world.run(milliseconds: 2)
+        overwrite()
+        if readLocally("mg \(key) v", at: cautious) == Self.old {
+            world.fail("STALE: a gateway has returned the old value of \(key)")
+        }
+        writer.finish()
+    }
+
+    /// Only the first read may be granted, before the node has seen a write.
+    private func alternateReadsAndWrites() {
+        holdCautiously(other)
+        for _ in 0..<10 {
+            TextClient(world, at: cautious).send("mg \(key) v\r\nmg \(key) v").finish()
+            overwrite()
+            world.run(milliseconds: 60)
+        }
+        if revocations > 1 {
+            world.fail(.quality(.wait), "NEEDLESS WAIT: a key that changes between its reads was granted")
         }
     }
 
@@ -255,11 +359,46 @@ struct LocalRaceScript {
 
     private var localReads: UInt64 { gateway.workers[0].plane.counters.localReads }
 
+    private var revocations: UInt64 {
+        var sum: UInt64 = 0
+        world.nodes[1].process?.shards.withEach { sum += $0.counters.revocations }
+        return sum
+    }
+
+    private func links(toPrimaryFrom process: Process) -> [Connection] {
+        world.connections.filter { $0.opener === process && $0.openerThread == 1 && $0.target == 1 }
+    }
+
+    /// Nothing from the primary arrives there for half a lease.
+    private func delayPrimary(towards process: Process) {
+        for link in links(toPrimaryFrom: process) { link.atOpener.lastArrival = world.time + 20_000_000 }
+    }
+
+    private func sendAtGateway(_ lines: String) -> TextClient { TextClient(world, at: gateway).send(lines) }
+
+    /// Returns the reply if it has come from the gateway's near cache.
+    @discardableResult
+    private func readLocally(_ line: String, at process: Process) -> String? {
+        let before = process.workers[0].plane.counters.localReads
+        let reply = TextClient(world, at: process).send(line).finish()
+        return process.workers[0].plane.counters.localReads > before ? reply : nil
+    }
+
+    /// Returns at the beginning of a lease of the cautious gateway.
+    private func holdCautiously(_ key: String) {
+        world.run(milliseconds: 60)
+        for _ in 0..<300 {
+            if readLocally("mg \(key) v", at: cautious) != nil { return }
+            world.run(milliseconds: 10)
+        }
+        world.fail(.setUp, "'localRace' gets no local read of \(key) at the first gateway")
+    }
+
     private func send(_ lines: String, at index: Int) -> TextClient {
         TextClient(world, at: world.nodes[index].process ?? gateway).send(lines)
     }
 
-    private func get(_ key: String) -> TextClient { TextClient(world, at: gateway).send("mg \(key) v") }
+    private func get(_ key: String) -> TextClient { sendAtGateway("mg \(key) v") }
 
     private func overwrite(at index: Int = 1) {
         if send("ms \(key) 3\r\nnew", at: index).finish() != "HD\r\n" {
@@ -280,6 +419,29 @@ struct LocalRaceScript {
 
     private func hold(_ key: String) {
         if !isHeld(key, attempts: 300) { world.fail(.setUp, "'localRace' gets no local read of \(key)") }
+    }
+
+    /// That worker has no links, and shares only the kept deletes. The holder's own delete would end its grant when it is sent.
+    private func failDeleteAtAnotherWorker() {
+        var configuration = DataPlaneConfiguration()
+        configuration.writeMilliseconds = 10
+        var plane = DataPlane(
+            worker: 1,
+            shards: nil,
+            keptDeletes: gateway.keptDeletes,
+            configuration: configuration,
+            topology: gateway.workers[0].plane.topology
+        )
+        var turn = Turn(world.context(gateway))
+        let session = ClientSession(token: -1, itemBytesMax: 1 << 20)
+        plane.open(session)
+        _ = Array("delete \(key)\r\n".utf8).withUnsafeBytes { plane.receive($0, session: session, &turn) }
+        for _ in 0..<30 where session.output.array().isEmpty {
+            world.run(milliseconds: 1)
+            turn.context = world.context(gateway)
+            plane.advance(&turn)
+        }
+        plane.close(session)
     }
 
     /// Returns at the beginning of a lease.

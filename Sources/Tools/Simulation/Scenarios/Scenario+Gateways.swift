@@ -56,6 +56,7 @@ extension Scenario {
         local("local reads across a quick reboot", .reboot),
         local("local reads across a hot restart", .restart),
         local("a lease for local reads that arrives late", .lateLease),
+        local("local reads from a key's first read", .firstRead),
         near("near caches during a failover", .failover),
         near("a near cache takes an item's expiry from the node", .expiry),
         scripted(

@@ -47,12 +47,17 @@ enum HolderNotice {
 ///
 /// Sendable although it is mutable: every access holds `lock`, or the caller is alone because that is nil.
 package final class HolderBook: @unchecked Sendable {
-    /// A key's revocation at the holders of a mask.
+    /// A key's revocation at its holders.
     struct Revocation {
         fileprivate let serial: UInt64
-        fileprivate let holders: UInt64
+        fileprivate let holders: HolderSet
         /// When the last lease ends that may lack it.
         let until: Instant
+
+        /// A revocation that ends only when both have ended.
+        func joining(_ earlier: Revocation) -> Revocation {
+            Revocation(serial: serial, holders: holders.union(earlier.holders), until: max(until, earlier.until))
+        }
     }
 
     package struct Statistics: Sendable {
@@ -72,6 +77,8 @@ package final class HolderBook: @unchecked Sendable {
         /// Those that its key allows; nil for all.
         let tenants: [UInt32]?
         var seenAt: Instant
+        /// See `LeaseRequest`.
+        var dropsBeforeWrites = false
         var leaseUntil = Instant(nanoseconds: 0)
         /// Revocations that are not sent yet. The list is empty while `revokesAll` is set.
         var unsent: [UInt64] = []
@@ -88,6 +95,15 @@ package final class HolderBook: @unchecked Sendable {
         func delays(_ serial: UInt64, _ now: Instant) -> Bool { now < leaseUntil && owed?.lowerBound ?? .max <= serial }
     }
 
+    /// A worker to notify when a revocation is confirmed.
+    private struct Waiter {
+        let hash: UInt64
+        let worker: UInt16
+        let revocation: Revocation
+        /// The index of the holder that has sent the write, which does not wait for it.
+        let writer: Int?
+    }
+
     private enum State {
         case unused
         /// A holder has asked. No lease is given until the control plane is told.
@@ -101,7 +117,7 @@ package final class HolderBook: @unchecked Sendable {
     /// With more unsent revocations, a holder loses all its grants.
     private static let unsentMax = 256
     /// A silent holder is forgotten after its grants have run out.
-    private static let idleMilliseconds = ShardGrants.milliseconds + 1000
+    private static let idleMilliseconds = ShardGrants.longMilliseconds + 1000
     /// A holder's suspension doubles within this range, unless the previous one ended `pauseMilliseconds` ago.
     private static let suspensionMilliseconds: ClosedRange<UInt64> = 1000...64_000
     /// The suspension of all holders, and the pause of one that can expect no lease.
@@ -112,13 +128,11 @@ package final class HolderBook: @unchecked Sendable {
     private let lock: (any HolderLock)?
     private let rules: ReplicationRules
     private var state: State
-    /// A holder's bit in a mask is its index modulo 64.
     private var holders: [Holder?] = []
     private var indices: [HolderLink: Int] = [:]
     private var free: [Int] = []
     private var serial: UInt64 = 0
-    /// The workers to notify when a revocation is confirmed.
-    private var waiters: [(hash: UInt64, worker: UInt16, revocation: Revocation)] = []
+    private var waiters: [Waiter] = []
     private var second = (end: Instant(nanoseconds: 0), writes: UInt64(0), longWaits: UInt64(0))
     private var suspendedUntil = Instant(nanoseconds: 0)
     private var counts = Statistics()
@@ -156,10 +170,11 @@ package final class HolderBook: @unchecked Sendable {
             var frame = LeaseFrame(link: link.number, serial: 0)
             var pause = state == .wanted ? LocalLease.milliseconds : Self.pauseMilliseconds
             if let index = indices[link] {
+                holders[index]?.dropsBeforeWrites = request.dropsBeforeWrites
                 if rules.leasesCarryRevocations || holders[index]?.owed == nil { frame = takeUnsent(index) }
                 if state == .open { pause = renew(index, &frame, context) }
             }
-            (frame.token, frame.pauseMilliseconds) = (request.token, UInt32(clamping: pause))
+            (frame.token, frame.pauseMilliseconds, frame.knowsReasons) = (request.token, UInt32(clamping: pause), true)
             return frame
         }
     }
@@ -193,29 +208,42 @@ package final class HolderBook: @unchecked Sendable {
         return 0
     }
 
-    /// The link's bit in a mask; nil unless it may get grants.
-    func bit(of link: HolderLink, now: Instant) -> UInt64? {
+    /// The link's holder; nil unless it may get grants.
+    func grantee(on link: HolderLink, now: Instant) -> HolderSet? {
         locked {
             guard state == .open, suspendedUntil <= now, let index = indices[link],
                 holders[index].map({ $0.suspendedUntil <= now }) == true
             else { return nil }
             holders[index]?.seenAt = now
-            return 1 &<< UInt64(index)
+            return HolderSet(index: index)
         }
+    }
+
+    /// The index of the link's holder; nil unless it stops reading a key locally before it sends a write of it.
+    func writer(on link: HolderLink) -> Int? {
+        locked { indices[link].flatMap { holders[$0]?.dropsBeforeWrites == true ? $0 : nil } }
     }
 
     // MARK: - Revocations
 
-    /// Queues a key's revocation for the holders of a mask, and has it sent to those that have a lease.
-    func revoke(_ hash: UInt64, tenant: UInt32, at mask: UInt64, _ turn: inout Turn) -> Revocation {
+    /// Queues a key's revocation for its holders, and has it sent to those that have a lease.
+    ///
+    /// - Parameter keeper: the index of a holder that keeps its grant.
+    func revoke(
+        _ hash: UInt64,
+        tenant: UInt32,
+        at set: HolderSet,
+        besides keeper: Int? = nil,
+        _ turn: inout Turn
+    ) -> Revocation {
         locked {
             serial += 1
             var until = Instant(nanoseconds: 0)
-            for index in self.indices(in: mask)
-            where holders[index].map({ $0.tenants?.contains(tenant) ?? true }) == true {
+            for index in set.indices(below: holders.count)
+            where index != keeper && holders[index].map({ $0.tenants?.contains(tenant) ?? true }) == true {
                 until = max(until, queue(hash, for: index, &turn))
             }
-            return Revocation(serial: serial, holders: mask, until: until)
+            return Revocation(serial: serial, holders: set, until: until)
         }
     }
 
@@ -237,12 +265,6 @@ package final class HolderBook: @unchecked Sendable {
         return holder.leaseUntil
     }
 
-    private func indices(in mask: UInt64) -> some Sequence<Int> {
-        let count = holders.count
-        return sequence(first: mask) { $0 & ($0 &- 1) }.lazy.prefix { $0 != 0 }
-            .flatMap { stride(from: $0.trailingZeroBitCount, to: count, by: 64) }
-    }
-
     /// The revocations that a notice has announced; nil if they have left with a lease meanwhile.
     func takeRevocations(of link: HolderLink) -> LeaseFrame? {
         locked {
@@ -262,23 +284,32 @@ package final class HolderBook: @unchecked Sendable {
         return frame
     }
 
-    /// Whether a holder may still use a revoked key.
+    /// Whether a holder other than `writer` may still use a revoked key.
     ///
-    /// - Parameter waiter: if so, this worker gets a `HolderNotice` for this key when all have confirmed.
-    func isPending(_ revocation: Revocation, waiter: (hash: UInt64, worker: UInt16)?, now: Instant) -> Bool {
+    /// - Parameter waiter: if so, this worker gets a `HolderNotice` for this key when they have confirmed.
+    func isPending(
+        _ revocation: Revocation,
+        besides writer: Int? = nil,
+        waiter: (hash: UInt64, worker: UInt16)? = nil,
+        now: Instant
+    ) -> Bool {
         guard now < revocation.until else { return false }
         return locked {
-            guard isDelayed(revocation, now) else { return false }
-            if let waiter, !waiters.contains(where: { ($0.hash, $0.worker) == waiter && now < $0.revocation.until }) {
-                waiters.append((waiter.hash, waiter.worker, revocation))
+            guard isDelayed(revocation, besides: writer, now) else { return false }
+            guard let (hash, worker) = waiter else { return true }
+            let isKnown = waiters.contains {
+                $0.hash == hash && $0.worker == worker && $0.writer == writer && now < $0.revocation.until
             }
+            if !isKnown { waiters.append(Waiter(hash: hash, worker: worker, revocation: revocation, writer: writer)) }
             return true
         }
     }
 
-    private func isDelayed(_ revocation: Revocation, _ now: Instant) -> Bool {
+    private func isDelayed(_ revocation: Revocation, besides writer: Int?, _ now: Instant) -> Bool {
         !rules.confirmationsEndWaits
-            || indices(in: revocation.holders).contains { holders[$0]?.delays(revocation.serial, now) == true }
+            || revocation.holders.indices(below: holders.count).contains {
+                $0 != writer && holders[$0]?.delays(revocation.serial, now) == true
+            }
     }
 
     private func confirm(_ confirmed: UInt64, by index: Int, _ turn: inout Turn) {
@@ -292,10 +323,11 @@ package final class HolderBook: @unchecked Sendable {
         holders[index]?.owed = isComplete ? nil : (confirmed + 1)...owed.upperBound
         if holders[index]?.awaitedSince != nil { holders[index]?.awaitedSince = isComplete ? nil : now }
         var remaining = exchange(&waiters, with: [])
-        remaining.removeAll { hash, worker, revocation in
-            guard now < revocation.until else { return true }
-            guard revocation.holders &>> UInt64(index) & 1 != 0, !isDelayed(revocation, now) else { return false }
-            HolderNotice.confirmed(hash: hash).post(to: worker, &turn)
+        remaining.removeAll { waiter in
+            guard now < waiter.revocation.until else { return true }
+            guard waiter.revocation.holders.contains(index), !isDelayed(waiter.revocation, besides: waiter.writer, now)
+            else { return false }
+            HolderNotice.confirmed(hash: waiter.hash).post(to: waiter.worker, &turn)
             return true
         }
         waiters = remaining

@@ -4,7 +4,7 @@
 //   LocalReads ── grant request ───────────────▶ ShardGrants: who may have which key
 //              ── lease request, confirmation ─▶ HolderBook: each link's lease and revocations
 //
-// A *grant* covers one key for a minute, but only while the holder has a *lease* on its link. Every lease comes with all earlier
+// A *grant* covers one key for minutes, but only while the holder has a *lease* on its link. Every lease comes with all earlier
 // revocations. So a write waits until the holders have confirmed, or until the leases that they had have ended, and an idle
 // holder delays nothing. These are the volume leases of Yin et al., "Using Leases to Support Server-Driven Consistency in
 // Large-Scale Systems", 1998.

@@ -119,7 +119,7 @@ struct ShardFeatures: ~Copyable {
         _ core: borrowing ShardCore,
         _ turn: inout Turn
     ) -> Bool {
-        if grants.holdsValue(read.hash, local) { return false }
+        if grants.holdsValue(read.hash, local, turn.now.instant) { return false }
         if read.isAccess { sampling.didRead(hash: read.hash, key: read.key, isHit: false, core, &turn) }
         return true
     }
@@ -154,7 +154,7 @@ struct ShardFeatures: ~Copyable {
         _ core: inout ShardCore,
         _ turn: inout Turn
     ) -> ReadDecision {
-        if grants.holdsValue(hash, slice.local), core.serves(slice.number), turn.mayServe {
+        if grants.holdsValue(hash, slice.local, turn.now.instant), core.serves(slice.number), turn.mayServe {
             guard let until = grants.revoke(hash, for: origin.worker, &core, &turn) else { return .retry }
             return .awaitsHolders(until: until)
         }
@@ -168,27 +168,21 @@ struct ShardFeatures: ~Copyable {
         grants.mayGrant(in: slice, core, now)
     }
 
-    /// Called after that lookup. Records the grant and returns its end; nil if a feature refuses it.
-    ///
-    /// - Parameter reads: how many reads of the key the holder has answered by itself.
+    /// Called after that lookup. Records the grant, and returns its end and whether it covers the holder's own writes; nil if
+    /// a feature refuses it.
     @inline(__always)
     mutating func grant(
         _ read: KeyRead,
-        hasValue: Bool,
-        reads: Int,
-        to holder: UInt64,
-        owner: GrantShares.Owner,
+        _ candidate: ShardGrants.Candidate,
         _ core: inout ShardCore,
         _ turn: inout Turn
-    ) -> Instant? {
-        if !hasValue, core.configuration.rules.grantsSpareCacheAsideMisses, cacheAside.watchesMisses(of: read.key) {
-            return nil
-        }
+    ) -> (until: Instant, coversWrites: Bool)? {
+        let (hasValue, reads) = (candidate.expiry != nil, candidate.reads)
+        let isWatched = cacheAside.watchesMisses(of: read.key)
+        if isWatched, !hasValue, core.configuration.rules.grantsSpareCacheAsideMisses { return nil }
         let until = grants.add(
             read,
-            hasValue: hasValue,
-            holder: holder,
-            owner: owner,
+            candidate,
             core.local(read.slice),
             slices: core.slices.count,
             &core.counters,
@@ -198,7 +192,9 @@ struct ShardFeatures: ~Copyable {
         if until != nil, !hasValue, reads > 0 {
             core.store.countMisses(reads, hash: read.hash, key: read.key, now: turn.now)
         }
-        return until
+        // A holder's own delete would leave such a miss, and a hold-off shortens a write's lifetime unseen.
+        let coversWrites = !isWatched || !core.configuration.rules.keptWritesSpareCacheAside
+        return until.map { ($0, coversWrites) }
     }
 
     // MARK: - Writes
@@ -215,10 +211,20 @@ struct ShardFeatures: ~Copyable {
 
     /// Called when the primary has admitted a write. Returns when its wait ends at the latest; nil if it may run now.
     @inline(__always)
-    mutating func delayWrite(_ hash: UInt64, _ origin: Origin, _ core: inout ShardCore, _ turn: inout Turn) -> Instant?
-    {
+    mutating func delayWrite(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ origin: Origin,
+        from peer: PeerNumber,
+        _ core: inout ShardCore,
+        _ turn: inout Turn
+    ) -> Instant? {
         guard grants.count > 0, core.configuration.rules.writesRevokeGrants else { return nil }
-        return grants.revoke(hash, for: origin.worker, &core, &turn)
+        // A sender drops no grant before a read, or before a removal that this node has made up.
+        let isSent = peer != .none && !frame.isRead && frame.id != 0
+        let link = HolderLink(worker: origin.worker, number: origin.link)
+        let write = isSent ? ShardGrants.LinkWrite(link: link, frame: frame) : nil
+        return grants.revoke(hash, for: origin.worker, before: write, &core, &turn)
     }
 
     /// Called before the store applies a request, which the features may change or stop.

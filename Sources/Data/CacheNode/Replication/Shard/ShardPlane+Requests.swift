@@ -18,7 +18,9 @@ extension ShardPlane {
         let (slice, now) = (core.slice(ofKey: hash), turn.now)
         if frame.isRead, let execution = read(frame, hash: hash, slice, origin, peer, &turn) { return execution }
         if let refusal = primary.admit(frame, hash: hash, slice, &core, &turn) { return refusal }
-        if let until = features.delayWrite(hash, origin, &core, &turn) { return .awaitsHolders(until: until) }
+        if let until = features.delayWrite(frame, hash: hash, origin, from: peer, &core, &turn) {
+            return .awaitsHolders(until: until)
+        }
         var operation = frame.operation(hash: hash, now: now)
         switch features.willWrite(&operation, of: frame, slice, &core, &turn) {
         case .proceed: break

@@ -36,7 +36,7 @@ struct GrantServer {
             GrantFrame(link: caller.link, key: request.key), RequestFrame(id: 0, epoch: 0, verb: .get, key: request.key)
         )
         let link = HolderLink(worker: worker, number: caller.link)
-        guard access.admit(&read), let holder = shards.holders.bit(of: link, now: turn.now.instant) else {
+        guard access.admit(&read), let holder = shards.holders.grantee(on: link, now: turn.now.instant) else {
             return turn.send(to: .link(caller.link)) { frame.append(to: &$0) }
         }
         var request = request

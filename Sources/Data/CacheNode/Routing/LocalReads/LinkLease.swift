@@ -18,7 +18,8 @@ struct LinkLease {
     private(set) var hasGrants = false
     /// See `LeaseFrame`.
     private(set) var endMilliseconds: UInt64 = 0
-    private var unixMilliseconds: UInt64 = 0
+    /// The node's cluster time when it gave the last lease.
+    private(set) var unixMilliseconds: UInt64 = 0
     private var start = Reading()
     private var until = Instant(nanoseconds: 0)
     /// The next request, with the reads that it reports. Its token is that of the previous one.
@@ -28,6 +29,8 @@ struct LinkLease {
     private var renewAt = Instant(nanoseconds: 0)
     /// Whether the node's last answer on this link was a lease. Otherwise it would refuse grants too.
     private(set) var isAccepted = false
+    /// See `LeaseFrame`. It matters only while `isAccepted`.
+    private(set) var knowsReasons = false
 
     @inline(__always)
     func isValid(_ context: Context, followsWallClock: Bool) -> Bool {
@@ -59,7 +62,7 @@ struct LinkLease {
 
     private mutating func send(token: UInt64, to peer: PeerNumber, _ turn: inout Turn) {
         var sent = request
-        sent.token = token
+        (sent.token, sent.dropsBeforeWrites) = (token, true)
         turn.send(to: .peer(peer)) { sent.append(to: &$0) }
         (request.hits, request.misses) = (0, 0)
     }
@@ -88,7 +91,7 @@ struct LinkLease {
             send(token: 0, to: peer, &turn)
         }
         guard frame.token == request.token, let asked = asked.take() else { return }
-        isAccepted = frame.endMilliseconds != 0
+        (isAccepted, knowsReasons) = (frame.endMilliseconds != 0, frame.knowsReasons)
         guard isAccepted else {
             renewAt = turn.now.instant.advanced(byMilliseconds: UInt64(frame.pauseMilliseconds))
             return

@@ -4,7 +4,11 @@ import PeerProtocol
 
 /// The holder's end of local reads; see `LocalLease`.
 ///
-/// Leases and grants are fetched in the background. A read that lacks either is forwarded as any other, and never waits for them.
+/// A read that lacks a lease or a grant is forwarded as any other, and never waits for them. A grant request goes with it.
+///
+/// The node lets no write wait for the holder that has sent it. That is safe because the holder stops using the key before each
+/// attempt, and ignores the grants that it has asked for until then. A later request follows the write on the same link, and a
+/// node executes a write when it arrives or not at all.
 struct LocalReads: ~Copyable {
     private typealias Entry = UnsafeMutablePointer<HeldKeys.Entry>
 
@@ -22,6 +26,7 @@ struct LocalReads: ~Copyable {
     private let inPlace = InPlace()
     /// See `NearCacheConfiguration.localAfterMilliseconds`.
     private let afterMilliseconds: UInt64
+    private let valueBytesMin: UInt32
     private let rules: ReplicationRules
     private let keys: HeldKeys
     /// The near cache's. A miss has an empty entry there, by which its key is compared.
@@ -30,9 +35,14 @@ struct LocalReads: ~Copyable {
     private let unmanaged: Unmanaged<NearStore>
     /// By the number of the peer.
     private var leases: [LinkLease] = []
+    private var renewals = GrantRenewals()
+    private var budgets = Array(repeating: FirstReadBudget(), count: HeldKeys.budgetCount)
+    /// That of the last grant request.
+    private var token: UInt64 = 0
 
     init(_ configuration: NearCacheConfiguration, afterMilliseconds: UInt64, rules: ReplicationRules) {
         (self.afterMilliseconds, self.rules) = (afterMilliseconds, rules)
+        valueBytesMin = UInt32(clamping: configuration.valueBytesMin)
         let keys = HeldKeys(nearBytes: configuration.memoryBytes)
         var rest = configuration
         rest.memoryBytes -= keys.bytes
@@ -57,21 +67,26 @@ struct LocalReads: ~Copyable {
     ) -> ReplyView? {
         let (context, peer) = (turn.context, routes.primary(of: Slice.index(of: hash)))
         let (now, key, index) = (context.now.instant, NearKey(frame.key, hash: hash), Int(peer.value))
-        guard let entry = keys.find(hash) ?? (afterMilliseconds == 0 ? keys.insert(hash, now: now) : nil) else {
+        guard let entry = keys.find(hash), let grant = entry.pointee.grant else {
+            // This node's replica may answer, so that the read is never forwarded.
+            if afterMilliseconds == 0, routes.role(in: Slice.index(of: hash)) == .replica {
+                ask(for: frame.key, hash: hash, valueFrom: .none, routes, &turn)
+            }
             return nil
         }
-        guard let grant = entry.pointee.grant, grant.peer == peer, grant.era == leases[index].era,
+        guard entry.pointee.writeID == 0, grant.peer == peer, grant.era == leases[index].era,
             leases[index].endMilliseconds <= grant.endMilliseconds || !rules.grantsExpire,
             let item = unmanaged._withUnsafeGuaranteedRef({
                 $0.entry(key, validator: grant.validator, now: context.now)
             })
         else {
-            askIfStable(entry, key, at: peer, routes, &turn)
+            // Until then, the value or the reply to a write may be on its way.
+            if entry.pointee.askAt <= now { entry.pointee.lapse(now: now, reads: Self.readsMin) }
             return nil
         }
         entry.pointee.readAt = now
+        if entry.pointee.askAt <= now { refresh(entry, key, routes, &turn) }
         if leases[index].isDue(now) { renewLeases(peer, routes, &turn) }
-        if entry.pointee.askAt <= now { refresh(entry, key, at: peer, routes, &turn) }
         guard
             leases[index].isValid(context, followsWallClock: rules.leasesFollowWallClock) || !rules.localReadsNeedLease
         else {
@@ -80,7 +95,14 @@ struct LocalReads: ~Copyable {
         }
         let time = leases[index].unixMilliseconds(context)
         let isExpiring = grant.expiry != 0 && UInt64(grant.expiry) &* 1000 <= time &+ Self.expiryMarginMilliseconds
-        guard !isExpiring || !rules.grantsEndWithItems, item.value.count <= valueBytesMax else { return nil }
+        if isExpiring, rules.grantsEndWithItems {
+            // The node revokes nothing for a miss after the expiry.
+            if UInt64(grant.expiry) &* 1000 <= time { entry.pointee.revoke(now: now) }
+            return nil
+        }
+        guard item.value.count <= valueBytesMax else { return nil }
+        if entry.pointee.isTrial || grant.isUnreadWrite { noteFirstUse(entry, key, routes, &turn) }
+        if frame.verb == .metaGet, grant.isOwnWrite, grant.expiry != 0 { return nil }
         entry.pointee.reads &+= 1
         leases[index].countRead(isHit: !grant.isMiss)
         counters.localReads &+= 1
@@ -107,9 +129,9 @@ struct LocalReads: ~Copyable {
         default: return
         }
         let hash = KeyHash.hash(key)
-        guard afterMilliseconds > 0, let entry = keys.find(hash) ?? keys.insert(hash, now: now),
-            entry.pointee.grant == nil
-        else { return }
+        guard afterMilliseconds > 0, let entry = entry(of: key, hash: hash, now), entry.pointee.grant == nil else {
+            return
+        }
         let isChanged = entry.pointee.unique != unique && rules.grantsNeedStableKeys
         if entry.pointee.reads == 0 || isChanged
             || now.milliseconds(since: entry.pointee.readAt) > ShardGrants.milliseconds
@@ -121,63 +143,169 @@ struct LocalReads: ~Copyable {
         entry.pointee.reads = min(entry.pointee.reads + 1, Self.readsMin)
     }
 
-    // MARK: - Requests to the nodes
+    private func entry(of key: UnsafeRawBufferPointer, hash: UInt64, _ now: Instant) -> Entry? {
+        keys.find(hash) ?? keys.insert(key, hash: hash, token: token, now: now)
+    }
 
-    /// Handles the read of a key without a usable grant.
     @inline(never)
-    private mutating func askIfStable(
+    private mutating func noteFirstUse(
         _ entry: Entry,
         _ key: NearKey,
-        at peer: PeerNumber,
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) {
-        let now = turn.now.instant
-        // The grant has ended without a change of the key.
-        if entry.pointee.grant.take() != nil { entry.pointee.reads = Self.readsMin }
-        guard entry.pointee.reads >= Self.readsMin || afterMilliseconds == 0, entry.pointee.askAt <= now else { return }
-        var request = GrantRequest(key: key.bytes)
-        if afterMilliseconds > 0, rules.grantsNeedStableKeys { request.unique = entry.pointee.unique }
-        guard send(&request, key, to: peer, routes, &turn) else { return }
+        if exchange(&entry.pointee.isTrial, with: false) { budgets[Int(entry.pointee.budget)].noteUse() }
+        guard entry.pointee.grant?.isUnreadWrite == true else { return }
+        // The node has to learn that the item was read, and its answer has the exact expiry.
+        entry.pointee.grant?.isUnreadWrite = false
+        renew(entry, key, routes, &turn)
+    }
+
+    // MARK: - Forwarded requests
+
+    /// Call it directly before each attempt of a request at another node.
+    @inline(never)
+    mutating func willSend<Tag>(
+        _ request: UnsafeMutablePointer<PendingRequest<Tag>>,
+        as id: UInt64,
+        to peer: PeerNumber,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) {
+        renewals.send(to: peer, &turn)
+        let (key, now) = (request.pointee.key, turn.now.instant)
+        let hash = KeyHash.hash(key)
+        if request.pointee.mayReadCopy {
+            return ask(for: key, hash: hash, valueFrom: request.pointee.returnsValue ? peer : .none, routes, &turn)
+        }
+        guard !request.pointee.isRead, let entry = keys.find(hash) else { return }
+        entry.pointee.outdatedToken = token
+        guard var grant = entry.pointee.grant, rules.holdersDropBeforeWrites else { return }
+        let frame = request.pointee.decodedFrame
+        // A retry may get the reply of an attempt that other writes have followed.
+        guard grant.coversWrites, grant.peer == peer, frame.keepsGrant, !request.pointee.mayBeDone,
+            request.pointee.substitute == .execute
+        else { return entry.pointee.revoke(now: now) }
+        guard !grant.isUnreadWrite else {
+            // The key is written more often than it is read here.
+            entry.pointee.reason = .stable
+            return entry.pointee.revoke(now: now)
+        }
+        // The write is executed after the last lease was given, so its item does not expire before this.
+        let time = Now(instant: now, unixMilliseconds: leases[Int(peer.value)].unixMilliseconds)
+        let operation = frame.operation(hash: hash, now: time)
+        guard !operation.isExpired else { return entry.pointee.revoke(now: now) }
+        (grant.isMiss, grant.isOwnWrite, grant.metaFlags) = (frame.verb == .delete, true, [])
+        (grant.flags, grant.expiry) = (frame.flags, grant.isMiss ? 0 : operation.expiry)
+        (entry.pointee.grant, entry.pointee.writeID) = (grant, id)
+        entry.pointee.askAt = now.advanced(byMilliseconds: Self.askMilliseconds)
+    }
+
+    /// Takes the reply to a write, and keeps its result if the key's grant has not been revoked meanwhile.
+    @inline(never)
+    func finishWrite<Tag>(
+        _ request: UnsafeMutablePointer<PendingRequest<Tag>>,
+        id: UInt64,
+        _ reply: PeerReply,
+        _ now: Now
+    ) {
+        let hash = KeyHash.hash(request.pointee.key)
+        guard let entry = keys.find(hash), var grant = entry.pointee.grant, entry.pointee.writeID != 0,
+            entry.pointee.writeID == id || !rules.holdersKeepOnlyLastWrite
+        else { return }
+        let unique: UInt64
+        switch reply {
+        case .stored(let stored, _) where stored != 0: unique = stored
+        case .deleted where grant.isMiss, .notFound where grant.isMiss: unique = 0
+        default: return entry.pointee.revoke(now: now.instant)
+        }
+        // The node's validator is unknown here. This one is as unlikely to equal it as that of any other value.
+        let validator = unique == 0 ? Validation.noEntry : KeyHash.mix(unique ^ hash) | 2
+        let (key, value) = (NearKey(request.pointee.key, hash: hash), request.pointee.decodedFrame.value)
+        guard values.put(value, key, validator: validator, now: now) else {
+            return entry.pointee.revoke(now: now.instant)
+        }
+        (grant.validator, grant.isUnreadWrite) = (validator, true)
+        (entry.pointee.unique, entry.pointee.writeID, entry.pointee.reads) = (unique, 0, 0)
+        (entry.pointee.grant, entry.pointee.reason) = (grant, .firstRead)
+    }
+
+    // MARK: - Requests to the nodes
+
+    /// Asks for a key that is being read, if there is a reason.
+    ///
+    /// - Parameter source: the node from which that read will get the value.
+    @inline(never)
+    private mutating func ask(
+        for key: UnsafeRawBufferPointer,
+        hash: UInt64,
+        valueFrom source: PeerNumber,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) {
+        let (peer, now) = (routes.primary(of: Slice.index(of: hash)), turn.now.instant)
+        guard routes.canAsk(peer), let entry = entry(of: key, hash: hash, now), entry.pointee.grant == nil else {
+            return
+        }
+        let index = index(of: peer)
+        guard let reason = reason(toAsk: entry, index, now) else { return }
+        if leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
+        guard leases[index].isAccepted else { return }
+        var request = makeRequest(reason, for: NearKey(key, hash: hash), turn.now)
+        if reason == .stable, rules.grantsNeedStableKeys { request.unique = entry.pointee.unique }
+        if source == peer { request.omittedBytesMin = valueBytesMin }
+        turn.send(to: .peer(peer)) { request.append(to: &$0) }
         // Until a grant says otherwise, the request counts as refused.
         let pause = min(max(afterMilliseconds, 2), Self.askMilliseconds) &<< UInt64(entry.pointee.refusals)
         entry.pointee.askAt = now.advanced(byMilliseconds: pause)
         entry.pointee.refusals = min(entry.pointee.refusals + 1, 6)
+        (entry.pointee.reason, entry.pointee.isTrial) = (.stable, reason == .firstRead)
     }
 
+    /// Nil if a read of this key, which has no grant, is not to ask for one.
+    private mutating func reason(toAsk entry: Entry, _ index: Int, _ now: Instant) -> GrantRequest.Reason? {
+        let isDue = entry.pointee.askAt <= now
+        if afterMilliseconds == 0 { return isDue ? .unconditional : nil }
+        if entry.pointee.reads >= Self.readsMin, isDue { return .stable }
+        // A longer setting asks for more than a node knows of a key, or than `refresh` has seen.
+        guard afterMilliseconds <= Self.askMilliseconds else { return nil }
+        if leases[index].isAccepted, !leases[index].knowsReasons { return nil }
+        if entry.pointee.reason == .refetch { return .refetch }
+        let isForgotten = isDue && now.milliseconds(since: entry.pointee.readAt) > ShardGrants.milliseconds
+        guard entry.pointee.reason == .firstRead || isForgotten else { return nil }
+        // Without a lease no grant request follows, and the lease is asked for at most once in its pause.
+        if !leases[index].isAccepted || budgets[Int(entry.pointee.budget)].admitRequest() { return .firstRead }
+        entry.pointee.reason = .stable
+        return nil
+    }
+
+    /// Handles the read of a state that was granted at least `askMilliseconds` ago.
     @inline(never)
-    private mutating func refresh(
-        _ entry: Entry,
-        _ key: NearKey,
-        at peer: PeerNumber,
-        _ routes: borrowing RouteTable,
-        _ turn: inout Turn
-    ) {
-        let now = turn.now.instant
-        let age = now.milliseconds(since: entry.pointee.askAt) + Self.askMilliseconds
-        guard entry.pointee.reads >= Self.busyReads || age >= Self.refreshMilliseconds else { return }
-        var request = GrantRequest(key: key.bytes)
-        (request.unique, request.reads) = (entry.pointee.unique, entry.pointee.reads)
-        guard send(&request, key, to: peer, routes, &turn) else { return }
-        (entry.pointee.reads, entry.pointee.askAt) = (0, now.advanced(byMilliseconds: Self.askMilliseconds))
+    private mutating func refresh(_ entry: Entry, _ key: NearKey, _ routes: borrowing RouteTable, _ turn: inout Turn) {
+        // With the read that fetched it, this is at least the third of one state.
+        if entry.pointee.reads > 0 { entry.pointee.reason = .refetch }
+        let age = turn.now.instant.milliseconds(since: entry.pointee.askAt) + Self.askMilliseconds
+        if entry.pointee.reads >= Self.busyReads || age >= Self.refreshMilliseconds { renew(entry, key, routes, &turn) }
     }
 
-    /// Returns false if the node cannot be asked.
-    private mutating func send(
-        _ request: inout GrantRequest,
-        _ key: NearKey,
-        to peer: PeerNumber,
-        _ routes: borrowing RouteTable,
-        _ turn: inout Turn
-    ) -> Bool {
-        guard routes.canAsk(peer) else { return false }
-        let (index, now) = (index(of: peer), turn.now.instant)
-        if leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
-        guard leases[index].isAccepted else { return false }
-        request.validator = values.validator(of: key, now: turn.now) ?? Validation.noEntry
-        request.valueBytesMax = UInt32(values.valueBytesMax)
-        turn.send(to: .peer(peer)) { request.append(to: &$0) }
-        return true
+    /// Renews a grant, and reports its reads.
+    private mutating func renew(_ entry: Entry, _ key: NearKey, _ routes: borrowing RouteTable, _ turn: inout Turn) {
+        guard let peer = entry.pointee.grant?.peer, routes.canAsk(peer), leases[Int(peer.value)].isAccepted else {
+            return
+        }
+        var request = makeRequest(.renewal, for: key, turn.now)
+        (request.unique, request.reads) = (entry.pointee.unique, entry.pointee.reads)
+        renewals.add(request, for: peer, &turn)
+        entry.pointee.reads = 0
+        entry.pointee.askAt = turn.now.instant.advanced(byMilliseconds: Self.askMilliseconds)
+    }
+
+    private mutating func makeRequest(_ reason: GrantRequest.Reason, for key: NearKey, _ now: Now) -> GrantRequest {
+        token += 1
+        var request = GrantRequest(key: key.bytes)
+        (request.reason, request.token, request.valueBytesMax) = (reason, token, UInt32(values.valueBytesMax))
+        request.validator = values.validator(of: key, now: now) ?? Validation.noEntry
+        return request
     }
 
     /// Renews the lease of a key's primary. In a small cluster, the page that is being built will need the others too.
@@ -188,25 +316,35 @@ struct LocalReads: ~Copyable {
             let node = PeerNumber(UInt32(index))
             if leases[index].hasGrants, leases[index].isDue(turn.now.instant), routes.canAsk(node) {
                 leases[index].renew(at: node, &turn)
+                renewals.send(to: node, &turn)
             }
         }
     }
 
     private mutating func index(of peer: PeerNumber) -> Int {
-        while leases.count <= Int(peer.value) { leases.append(LinkLease()) }
+        while leases.count <= Int(peer.value) {
+            leases.append(LinkLease())
+            renewals.addPeer()
+        }
         return Int(peer.value)
     }
 
     // MARK: - Frames from the nodes
 
     mutating func linkChanged(to peer: PeerNumber) {
-        if Int(peer.value) < leases.count { leases[Int(peer.value)].reset(rules) }
+        guard Int(peer.value) < leases.count else { return }
+        leases[Int(peer.value)].reset(rules)
+        renewals.discard(for: peer)
     }
 
     mutating func receive(_ frame: LeaseFrame, from peer: PeerNumber, _ turn: inout Turn) {
         for hash in frame.revoked {
-            guard let entry = keys.find(hash), entry.pointee.grant?.peer == peer else { continue }
-            (entry.pointee.grant, entry.pointee.reads, entry.pointee.askAt) = (nil, 0, turn.now.instant)
+            guard let entry = keys.find(hash), let grant = entry.pointee.grant, grant.peer == peer else { continue }
+            // A revocation that comes with a lease has found none to wait for.
+            if entry.pointee.isTrial || grant.isUnreadWrite {
+                budgets[Int(entry.pointee.budget)].noteWaste(hasDelayedWrite: frame.token == 0)
+            }
+            entry.pointee.revoke(now: turn.now.instant)
         }
         let index = index(of: peer)
         leases[index].receive(frame, from: peer, rules, &turn)
@@ -216,13 +354,15 @@ struct LocalReads: ~Copyable {
         let (hash, index) = (KeyHash.hash(frame.key), index(of: peer))
         leases[index].follow(link: frame.link, rules)
         guard frame.content != .refusal, let entry = keys.find(hash) else { return }
+        if frame.token != 0, frame.token <= entry.pointee.outdatedToken, rules.writesOutdateGrantRequests { return }
         let key = NearKey(frame.key, hash: hash)
+        // An omitted value may follow in a response. No read uses one with another validator.
         guard
-            values.validator(of: key, now: now) == frame.validator
-                || (frame.content != .unchanged && values.put(frame.value, key, validator: frame.validator, now: now))
+            frame.content == .unchanged || values.validator(of: key, now: now) == frame.validator
+                || values.put(frame.value, key, validator: frame.validator, now: now)
         else { return }
-        if entry.pointee.grant == nil { entry.pointee.reads = 0 }
-        (entry.pointee.unique, entry.pointee.refusals) = (frame.unique, 0)
+        if entry.pointee.grant == nil { (entry.pointee.reads, entry.pointee.reason) = (0, .firstRead) }
+        (entry.pointee.unique, entry.pointee.refusals, entry.pointee.writeID) = (frame.unique, 0, 0)
         entry.pointee.askAt = now.instant.advanced(byMilliseconds: Self.askMilliseconds)
         entry.pointee.grant = HeldKeys.Grant(
             endMilliseconds: frame.endMilliseconds,
@@ -232,7 +372,8 @@ struct LocalReads: ~Copyable {
             peer: peer,
             era: leases[index].era,
             metaFlags: frame.metaFlags,
-            isMiss: frame.content == .miss
+            isMiss: frame.content == .miss,
+            coversWrites: frame.coversWrites
         )
         leases[index].noteGrant()
     }

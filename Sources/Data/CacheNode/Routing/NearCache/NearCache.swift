@@ -123,6 +123,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ now: Now
     ) -> ReplyView? {
         if isOn, request.pointee.isPlainRead { local?.observe(reply, of: request.pointee.key, now: now.instant) }
+        if isOn, request.pointee.isNonIdempotent { local?.finishWrite(request, id: response.id, reply, now) }
         guard isOn, request.pointee.near.isKnown || Self.reportsValidator(reply), covers(request) else {
             return ReplyView(response.head, value: response.value)
         }
@@ -151,7 +152,9 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         switch reply {
         case .hit(_, let validator) where validator > Validation.noEntry:
             let leader = leaders[key.place(among: Self.leaderCount)]
-            let isRepeated = request.pointee.near.hadEntry || (leader.hash == key.hash && leader.hasFollowers)
+            let isRepeated =
+                request.pointee.near.hadEntry || (leader.hash == key.hash && leader.hasFollowers)
+                || local?.holds(key.bytes) == true
             if store == nil { store = NearStore(configuration) }
             store?.offer(response.value, key, validator: validator, isRepeated: isRepeated, now: now)
             counters.nearFetchedBytes &+= UInt64(response.value.count)

@@ -7,7 +7,8 @@ package struct NearCacheConfiguration: Sendable {
     package var memoryBytes = 0
     /// Shorter values are not kept.
     package var valueBytesMin = 1024
-    /// A key is read locally once it has not changed for this long; from its first read if 0. Nil turns local reads off.
+    /// A key that is not held from its first read is held once it has not changed for this long. With 0, every read asks for its
+    /// key; above a second, no first read does. Nil turns local reads off.
     package var localAfterMilliseconds: UInt64?
     package var memory: any MemorySource = HeapMemory()
 
