@@ -261,7 +261,7 @@ import Testing
         #expect(!isEntry(slice: 0, kind: 1, position: 1 << 63))
         for kind in 0...255 as ClosedRange<UInt8> {
             #expect(
-                isEntry(slice: 0, kind: kind, position: 0) == ((1...15).contains(kind & 0x7f) && kind & 0x7f != 7),
+                isEntry(slice: 0, kind: kind, position: 0) == ((1...16).contains(kind & 0x7f) && kind & 0x7f != 7),
                 "kind \(kind)"
             )
         }

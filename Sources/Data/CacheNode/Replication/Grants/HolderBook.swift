@@ -96,7 +96,7 @@ package final class HolderBook: @unchecked Sendable {
     }
 
     /// A worker to notify when a revocation is confirmed.
-    private struct Waiter {
+    private struct WaitingWorker {
         let hash: UInt64
         let worker: UInt16
         let revocation: Revocation
@@ -132,7 +132,7 @@ package final class HolderBook: @unchecked Sendable {
     private var indices: [HolderLink: Int] = [:]
     private var free: [Int] = []
     private var serial: UInt64 = 0
-    private var waiters: [Waiter] = []
+    private var waiters: [WaitingWorker] = []
     private var second = (end: Instant(nanoseconds: 0), writes: UInt64(0), longWaits: UInt64(0))
     private var suspendedUntil = Instant(nanoseconds: 0)
     private var counts = Statistics()
@@ -300,7 +300,9 @@ package final class HolderBook: @unchecked Sendable {
             let isKnown = waiters.contains {
                 $0.hash == hash && $0.worker == worker && $0.writer == writer && now < $0.revocation.until
             }
-            if !isKnown { waiters.append(Waiter(hash: hash, worker: worker, revocation: revocation, writer: writer)) }
+            if !isKnown {
+                waiters.append(WaitingWorker(hash: hash, worker: worker, revocation: revocation, writer: writer))
+            }
             return true
         }
     }
