@@ -126,8 +126,8 @@ extension TestCluster {
         let read = keys.filter { key in
             cluster.look(1) { $0.store.hasReadItem(hash: KeyHash.hash(key), now: cluster.now) }
         }
-        // An overwrite counts as a use.
-        #expect(read == (isWritten ? [keys[0], keys[2]] : [keys[0]]))
+        // An overwrite is no read.
+        #expect(read == [keys[0]])
     }
 
     enum EvictionTime: CaseIterable {

@@ -162,18 +162,18 @@ import Testing
         #expect(client.session.isIdle)
     }
 
-    @Test func `a request waits for an earlier write to its slice`() throws {
+    @Test func `a read follows an earlier write of its key, and is repeated if it is refused`() throws {
         let worker = worker()
         let client = TestClient(worker)
         client.send("set far 0 0 1\r\nx\r\nget near\r\nget far\r\n")
         let first = try worker.takeForwarded()
-        #expect(first.map(\.verb) == [.set])
-        #expect(client.untaken == "get far\r\n".utf8.count)
-        #expect(client.session.waitsForRequest)
+        try #require(first.map(\.verb) == [.set, .get])
+        #expect(client.untaken == 0)
+        worker.respond(first[1], .later)
+        #expect(try worker.takeForwarded().isEmpty)
         worker.respond(first[0], .stored)
-        client.pump()
         let second = try worker.takeForwarded()
-        #expect(second.map(\.verb) == [.get])
+        try #require(second.map(\.verb) == [.get])
         worker.respond(second[0], .hit, Array("x".utf8))
         #expect(client.take() == "STORED\r\nEND\r\nVALUE far 0 1\r\nx\r\nEND\r\n")
     }

@@ -33,9 +33,9 @@ import Testing
         #expect(try ask(client, "ms c 3 Ox\r\ntwo\r\nget a b c\r\n") == "HD Ox\r\n\(one)\(two)END\r\n")
         #expect(TestClient(node).ask("get c\r\n") == "\(two)END\r\n")
         #expect(try ask(client, "flush_all\r\nget a c\r\n") == "OK\r\nEND\r\n")
-        // The first write is sent twice, because the primary's time was unknown.
+        // The first write and the read behind it are sent twice, because the primary's time was unknown.
         #expect(node.plane.counters.overtaken == 1)
-        #expect(front.plane.counters.forwarded == 9)
+        #expect(front.plane.counters.forwarded == 10)
         #expect(front.plane.requestCount == 0)
     }
 
