@@ -64,6 +64,8 @@ final class DiskModelRun {
     private let collidingHashes: Set<UInt64>
     /// The hashes whose eviction the store has reported since their last write.
     private var evicted: Set<UInt64> = []
+    /// The frequency of each item on disk after its last read there.
+    private var readFrequencies: [UInt64: UInt8] = [:]
     private var reads: [Read] = []
     private var step = 0
     private var appendedBytes: UInt64 = 0
@@ -236,6 +238,10 @@ final class DiskModelRun {
         let (shard, empty) = (tier.shard(hash), UnsafeRawBufferPointer(start: nil, count: 0))
         if Operation(request.kind, hash: hash, key: empty, parameters: request.parameters).needsItem {
             tier.withRecord(hash) {
+                // Only the frequency records a read on disk, and the disk's cleaner lowers it when it skips a region.
+                if let item = shard.pointee.item(in: $0, now: now), item.frequency < readFrequencies[hash] ?? 0 {
+                    if !item.isFetched, item.key.elementsEqual(key) { self[hash].accesses[key]?.isFetched = false }
+                }
                 shard.pointee.promote($0, now: now)
                 return note(.promotedForWrite)
             }
@@ -367,7 +373,10 @@ final class DiskModelRun {
         let wanted = self[hash].items[key]
         let found: Entry? = tier.finishRead(of: read.item, bytes) { record in
             guard let entry = shard.pointee.item(in: record, now: now).map({ Entry($0) }) else { return nil }
-            if entry.key == key { shard.pointee.noteRead(of: record, now: now) }
+            if entry.key == key {
+                shard.pointee.noteRead(of: record, now: now)
+                readFrequencies[hash] = shard.pointee.item(in: record, now: now)?.frequency
+            }
             return entry
         }
         guard let found else {
