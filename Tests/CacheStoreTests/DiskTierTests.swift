@@ -201,6 +201,22 @@ extension TieredStore {
         #expect(tier.intact(0..<1) == [0])
     }
 
+    @Test func `a late read does not undo a change that has since moved from the stub to a new record`() throws {
+        let (tier, key) = (TieredStore(regions: 8), withUnsafeBytes(of: hash(0)) { Array($0) })
+        tier.fill(0..<1)
+        tier.demoteAll()
+        var entry = try #require(tier.entry(key))
+        let (before, version) = (entry.version, tier.store.nextVersion())
+        (entry.version, entry.unique) = (version, version)
+        alter(entry, from: before, in: &tier.shard(hash(0)).pointee, hash: hash(0), now: tier.now)
+        let item = try #require(tier.diskItem(hash(0)))
+        let bytes = tier.bytes(of: item)
+        tier.withRecord(hash(0)) { tier.shard(hash(0)).pointee.promote($0, now: tier.now) }
+        tier.demoteAll()
+        let late = tier.finishRead(of: item, bytes) { tier.shard(hash(0)).pointee.item(in: $0, now: tier.now)?.unique }
+        #expect(late == nil && tier.diskItem(hash(0)) != nil && tier.entry(key) == entry)
+    }
+
     // MARK: Which tier holds an item
 
     @Test func `items below the least size are evicted`() {

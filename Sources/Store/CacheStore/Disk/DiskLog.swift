@@ -268,6 +268,7 @@ public final class DiskLog: @unchecked Sendable {
                 version: stub.version,
                 range: stub.range,
                 isBuffered: region.state == .writing && queue.find(stub.range) != nil,
+                isAltered: stub.alteration != nil,
                 position: rules.checksRecordPositions ? region.position &+ UInt64(stub.range.lowerBound) : nil
             )
         }

@@ -9,6 +9,8 @@ public struct DiskItem: Hashable, Sendable {
     public let range: Range<Int>
     /// Whether the record had not been written yet; see `DiskLog.copyBuffered`.
     public let isBuffered: Bool
+    /// Whether the record's CAS unique and meta flags were outdated, and only the stub had the present ones.
+    let isAltered: Bool
     /// Nil only without the rule `checksRecordPositions`.
     let position: UInt64?
 }

@@ -21,7 +21,8 @@ extension Shard {
         guard let slot = liveStub(record.item.hash, now), items.record(slot.pointee).version == record.item.version,
             !items.isHidden(record)
         else { return nil }
-        return view(record, slot)
+        // An altered item that was promoted and demoted meanwhile has the same version, but its state is in a newer record.
+        return record.item.isAltered && items.stub(slot.pointee).alteration == nil ? nil : view(record, slot)
     }
 
     func liveStub(_ hash: UInt64, _ now: Now) -> SlotPointer? {
