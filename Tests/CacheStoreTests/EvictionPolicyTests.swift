@@ -147,6 +147,13 @@ import Testing
         #expect(store.shards[0].recordedAccessCount == 13)
     }
 
+    @Test func `a hint does not count for another key with the same bits in the index`() {
+        let store = makeStore()
+        for hash in [hash(0), hash(0) ^ 1] { store.set(hash, [1]) }
+        store.shards[0].noteAccess(hash: hash(0) ^ 1, now: store.now)
+        #expect([hash(0), hash(0) ^ 1].map { store.shards[0].hasReadItem(hash: $0, now: store.now) } == [false, true])
+    }
+
     @Test func `a full primary overrules a replica's eviction only for an item that is worth its price`() throws {
         let (store, value) = (makeStore(), [UInt8](repeating: 1, count: 900))
         var count = 0

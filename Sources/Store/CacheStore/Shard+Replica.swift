@@ -120,13 +120,13 @@ extension Shard {
         }
     }
 
-    /// Applies an access hint, which counts as a read. Only hash bits are compared, so one hint in a few thousand credits
-    /// the wrong item, which is harmless. A missing item is recorded as an eviction of `Eviction.unknownVersion`.
+    /// Applies an access hint, which counts as a read. A missing item is recorded as an eviction of `Eviction.unknownVersion`.
     ///
     /// - Parameter isPrimary: whether this node is the slice's primary, and a replica has answered the read.
     public mutating func noteAccess(hash: UInt64, isPrimary: Bool = false, now: Now) {
         precondition(slices.contains(Slice.index(of: hash)), "slice \(Slice.index(of: hash)) is not in \(slices)")
-        let found = items.index.first(hash) { !Slot.isTombstone($0) }
+        // The index has only some bits of the hash. Another item that counted as read could be evicted before its first read.
+        let found = items.index.first(hash) { !Slot.isTombstone($0) && items.hash(of: $0) == hash }
         guard let slot = found else {
             _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
