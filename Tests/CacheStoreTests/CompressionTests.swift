@@ -282,7 +282,10 @@ enum Catalogue {
             store.time += 60_000
             store.tick()
         }
-        write((3 * next)..<(3 * next + 10), to: store) { Catalogue.value($0, bytes: bytes) }
+        // The cleaner compresses it instead of evicting it.
+        for other in (3 * next)..<(7 * next) where stored(number, in: store)?.value.isCompressed == false {
+            write(other..<(other + 1), to: store) { Catalogue.value($0, bytes: bytes) }
+        }
         #expect(stored(number, in: store)?.value.isCompressed == true && store.faults() == [])
         #expect(store.statistics.compression.expansions == 1)
     }
@@ -312,6 +315,30 @@ enum Catalogue {
         let (store, _) = fullStore(bytes: 30_000)
         for round in 0..<5 { write(0..<1, to: store) { _ in Catalogue.value(round, bytes: 30_000) } }
         #expect(stored(0, in: store)?.value.isCompressed == false && store.faults() == [])
+    }
+
+    @Test func `large values that leave unread are not compressed, until they may fit again`() {
+        let (store, bytes, plainCount) = (store(.whenFull), 30_000, 230)
+        var next = 0
+        /// Writes so many times what fits plain, and returns the number of values that this has compressed.
+        func flood(_ memories: Int) -> Int {
+            let before = store.statistics.compression.compressed
+            for _ in 0..<(memories * plainCount) {
+                write(next..<(next + 1), to: store) { Catalogue.value($0, bytes: bytes) }
+                (next, store.time) = (next + 1, store.time + 1)
+            }
+            return Int(store.statistics.compression.compressed - before)
+                / store.pool.layout.chunkCount(valueBytes: bytes)
+        }
+        _ = flood(5)
+        #expect(flood(10) < plainCount / 10)
+        let tried = flood(10)
+        #expect(tried > plainCount && tried < 3 * plainCount, "\(tried)")
+        store.time += 60_000
+        store.tick()
+        let evictions = store.statistics.evictions
+        write(next..<(next + plainCount / 2), to: store) { Catalogue.value($0, bytes: bytes) }
+        #expect(store.statistics.evictions == evictions && store.faults() == [])
     }
 
     @Test func `under skewed reads most large values are compressed, and most hits find a plain one`() {

@@ -336,7 +336,8 @@ struct Cleaner: ~Copyable {
     /// - Parameter effort: the records that the write has cleaned without freeing a segment.
     private mutating func chooseEviction(effort: Int, _ items: inout ItemTable, _ now: Now) -> Victim? {
         var keptBytesBelow = 0
-        if effort < Self.effortMax, items.segments.freeCount > 0 {
+        let mayMove = effort < Self.effortMax && items.segments.freeCount > 0
+        if mayMove {
             if let next = chooseCompressible(&items) { return next }
             if let bytesMin = items.disk?.configuration.itemBytesMin,
                 survey.hasLargeItems(items.segments, bytesMin: bytesMin)
@@ -350,6 +351,12 @@ struct Cleaner: ~Copyable {
         let number = items.fullestReservation
         guard var found = policies.chooseVictim(in: number, keptBytesBelow: keptBytesBelow, items, now: now) else {
             return nil
+        }
+        // Values that stayed plain while they were hot can be anywhere in the main pool.
+        if mayMove, items.compressor.mode != .off, items.segments.rows[Int(found.segment)].role == .main,
+            items.compressStart(of: found.segment)
+        {
+            return Victim(segment: found.segment, purpose: .compress)
         }
         // New items that are worth keeping would otherwise hide the younger ones from the survey and from compression.
         let oldest = items.segments.pools(of: number).small.oldest
@@ -550,8 +557,10 @@ struct Cleaner: ~Copyable {
     ) {
         let (record, number) = (items.record(slot.pointee), items.reservation(at: Slot.location(slot.pointee)))
         if !record.isStub, record.valueBytes >= HotValues.valueBytesMin, !record.isFetched {
-            items.compressor.noteUnreadEviction(
-                isEarly: 2 * Float(record.ageMilliseconds(now)) < policies[number].turnover
+            items.compressor.unread.noteEviction(
+                valueBytes: record.valueBytes,
+                isCompressed: record.isCompressed,
+                now: now.instant
             )
         }
         hasGhosts = misses != nil

@@ -31,8 +31,7 @@ struct Compressor: ~Copyable {
 
     var mode = CompressionMode.off
     var hot: HotValues
-    /// Of the large values that were lately evicted unread, the share that had stayed for less than half a turnover.
-    private(set) var earlyShare: Float = 0
+    var unread: UnreadValues
     var queue = RecompressionQueue()
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
@@ -54,6 +53,7 @@ struct Compressor: ~Copyable {
     init(shardBytes: Int, plainBytesMax: Int, image: CompressionImage? = nil) {
         self.plainBytesMax = plainBytesMax
         hot = HotValues(shardBytes: shardBytes)
+        unread = UnreadValues(shardBytes: shardBytes)
         dictionaryBytes = min(max(Self.dictionaryBytesMin, shardBytes / Self.dictionaryShare), ValueDictionary.bytesMax)
         let affordable = shardBytes / Self.memoryShare / (dictionaryBytes + ValueDictionary.overheadBytes)
         statistics.dictionariesMax = min(max(Self.dictionariesMin, affordable), Self.ids.count)
@@ -151,8 +151,6 @@ struct Compressor: ~Copyable {
         dictionary.references += sign
         freeIfUnused(block.dictionaryID)
     }
-
-    mutating func noteUnreadEviction(isEarly: Bool) { earlyShare += ((isEarly ? 1 : 0) - earlyShare) / 32 }
 
     mutating func countExpansion() { statistics.expansions += 1 }
 

@@ -39,13 +39,12 @@ extension ItemTable {
         return isPrefix || isSuffix
     }
 
-    /// A large value stays plain while it is hot. A new one also does while unread ones are evicted early, because
-    /// compressing them would take much time for little room.
+    /// A large value stays plain while it is hot. One that has not been read also does while `UnreadValues` says so.
     private mutating func keepsPlain(valueBytes: Int, hash: UInt64, in pool: Slot.Kind) -> Bool {
         guard valueBytes >= HotValues.valueBytesMin else { return false }
         compressor.hot.start()
         if compressor.hot.isHot(hash) { return true }
-        return compressor.mode == .whenFull && pool == .small && compressor.earlyShare > 0.5
+        return compressor.mode == .whenFull && pool == .small && compressor.unread.stayPlain
     }
 
     // MARK: Compressing

@@ -7,6 +7,7 @@ enum ValueExpansion {
 
     static func step(_ shard: inout Shard, now: Now) {
         shard.items.compressor.hot.advance(now: now.instant)
+        shard.items.compressor.unread.advance(now: now.instant)
         var bytes = 0
         while bytes < stepBytes, let hash = shard.items.compressor.hot.takeDue() {
             // Items that the disk cannot take now would be evicted.
