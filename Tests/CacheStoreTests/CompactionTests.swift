@@ -36,13 +36,13 @@ import Testing
     }
 
     /// Writes `k0`, `k1` and so on until the first eviction, and returns the numbers of those that are left.
-    private func fill(_ bench: inout Bench, value: String) -> Range<Int> {
+    private func fill(_ bench: inout Bench, value: String) -> [Int] {
         var count = 0
         while bench.shard.statistics.evictions == 0 {
             _ = bench.run(Request(.set, "k\(count)", value))
             count += 1
         }
-        return Int(bench.shard.statistics.evictions)..<count
+        return (0..<count).filter { bench.peeked("k\($0)") != nil }
     }
 
     private func remove(_ number: Int, _ bench: inout Bench) {

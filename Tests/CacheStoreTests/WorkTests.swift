@@ -22,7 +22,8 @@ import Testing
         let count = (megabytes << 20) / 50
         for number in 0..<count { _ = bench.run(Request(.set, "k\(number)", "v")) }
         let recordsInSegment = layout.segmentBytes / Record.headerBytes
-        let stores = 3000
+        // With only a few records in a segment, a write may wait for a whole one. If a fifth leaves, that moves four more.
+        let (stores, segmentsMax) = (3000, megabytes == 1 ? 5 : 3)
         for bytesMax in [20, 200, 2000, layout.recordBytesMax - 100] {
             var over = 0
             for _ in 0..<stores {
@@ -35,7 +36,7 @@ import Testing
                 let records = Int(bench.shard.cleaner.visitedRecords - visited)
                 let step = step(request.value.count + 40)
                 #expect(records <= step + recordsInSegment, "\(request.value.count) bytes of at most \(bytesMax)")
-                #expect(Int(bench.shard.statistics.movedBytes - moved) <= 3 * layout.segmentBytes)
+                #expect(Int(bench.shard.statistics.movedBytes - moved) <= segmentsMax * layout.segmentBytes)
                 if records > step { over += 1 }
             }
             // If several open segments fill at once, one of the writes waits for a segment.

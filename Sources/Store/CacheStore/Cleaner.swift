@@ -15,7 +15,7 @@ struct Cleaner: ~Copyable {
     static let stepRecords = 24
     /// A write cleans at least this multiple of its own size, so that cleaning stays ahead of writes of any size.
     /// It passes more, up to the second number, in a segment of which little leaves.
-    static let passedPerByte = 3...24
+    static let passedPerByte = 3...12
     /// How many records a waiting write may consider for eviction in vain. The price rises meanwhile, and then nothing stays.
     static let examinedMax = 4096
     /// The price doubles with so many of those records, from a quarter of them on.
@@ -53,7 +53,8 @@ struct Cleaner: ~Copyable {
         let purpose: Purpose
         /// Items of this worth or less leave.
         var price = -Float.infinity
-        var passedPerByte = Cleaner.passedPerByte.lowerBound
+        /// The share of the segment that is expected to become free.
+        var yield: Float = 1
         /// Values below this length stay, because the disk does not take them and others can make the room.
         var keptBytesBelow = 0
         var offset = 0
@@ -179,7 +180,8 @@ struct Cleaner: ~Copyable {
     @inline(never)
     mutating func keepAhead(of bytes: Int, _ items: inout ItemTable, now: Now) {
         if victim == nil { _ = findRoom(for: Self.lowWater, &items, now) }
-        clean(limit: Self.stepRecords, passing: (victim?.passedPerByte ?? 0) &* bytes, &items, now)
+        let multiple = min(Int(2 / max(victim?.yield ?? 1, 0.01)), Self.passedPerByte.upperBound)
+        clean(limit: Self.stepRecords, passing: max(multiple, Self.passedPerByte.lowerBound) &* bytes, &items, now)
     }
 
     /// Gets `count` free segments beyond the reserve. False if cleaning cannot do that.
@@ -313,7 +315,10 @@ struct Cleaner: ~Copyable {
         if let segment = items.segments.findExpired(now) { return Victim(segment: segment, purpose: .expired) }
         // A compaction without room would evict items of any age.
         if items.segments.freeCount > 0 {
-            if let segment = items.segments.findSparsest() { return Victim(segment: segment, purpose: .compact) }
+            if let segment = items.segments.findSparsest() {
+                let live = Float(items.segments.rows[Int(segment)].live) / Float(items.layout.segmentBytes)
+                return Victim(segment: segment, purpose: .compact, yield: 1 - live)
+            }
             let gapBytes = items.layout.segmentBytes * Self.resyncGapPercent / 100
             if prefersCompaction, let segment = items.segments.findLargestGaps(above: gapBytes) {
                 return Victim(segment: segment, purpose: .compact)
@@ -368,12 +373,11 @@ struct Cleaner: ~Copyable {
         {
             found.segment = oldest
         }
-        let passed = Int(min(2 / max(found.yield, 0.01), Float(Self.passedPerByte.upperBound)))
         return Victim(
             segment: found.segment,
             purpose: .evict,
             price: found.price,
-            passedPerByte: max(passed, Self.passedPerByte.lowerBound),
+            yield: found.yield,
             keptBytesBelow: keptBytesBelow
         )
     }

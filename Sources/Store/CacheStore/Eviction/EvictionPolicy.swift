@@ -31,15 +31,16 @@ struct ItemTraits {
 }
 
 extension ItemTraits {
+    /// - Parameter needsPrefix: false saves parsing the key.
     @inline(__always)
-    init(_ head: Record, slot: UInt64, now: Now) {
+    init(_ head: Record, slot: UInt64, needsPrefix: Bool = true, now: Now) {
         let (written, seconds) = (head.ageMilliseconds(now), Record.idleSeconds(since: head.lastAccess, now: now))
-        // The record has only the second of a later use. The best guess is its middle, or its end for a hot item.
+        // The record has only the second of a later use. The best guess is its middle, or its end for an item in use.
         let used = UInt64(seconds) &* 1000 &+ now.unixMilliseconds % 1000
-        let isHot = Slot.frequency(slot) == Slot.frequencyMax && head.isFetched
+        let isHot = Slot.frequency(slot) == Slot.frequencyMax && head.isFetched && seconds <= 1
         let guess: UInt64 = isHot ? 1000 : 500
         self.init(
-            prefix: KeyFamilies.prefix(of: head.key),
+            prefix: needsPrefix ? KeyFamilies.prefix(of: head.key) : 0,
             version: head.version,
             expiry: head.expiry,
             frequency: Slot.frequency(slot),
@@ -61,8 +62,10 @@ struct EvictionPolicy: Sendable {
     /// In a *round*, the sample is swept and each kind is updated once.
     private static let roundsPerTurnover = 8
     private static let stepsPerTurnover = roundsPerTurnover * WaitSample.stripeCount
+    /// The tables start empty, also in a store that is full after a restart. So the first steps are whole rounds.
+    private static let earlyRounds = 24
     /// Counts fade to 1/e in so many turnovers.
-    private static let memoryTurnovers: Float = 3
+    private static let memoryTurnovers: Float = 2
     private static let turnoverLimits: ClosedRange<Float> = 16...604_800_000
     /// The table of a family takes a 50th of this.
     private static let bytesPerFamily = 512 << 10
@@ -83,8 +86,9 @@ struct EvictionPolicy: Sendable {
     /// The steps so far, the Unix millisecond of the last one, and the bytes written since.
     private var step = (count: 0, at: 0 as UInt64, bytes: 0)
     private var round = (at: 0 as UInt64, bytes: 0)
-    /// The versions of some recent writes, oldest first, and the bytes written since the last.
-    private var marks = (versions: SIMD4<UInt64>.zero, bytes: 0)
+    /// The versions of some recent writes, oldest first, and the bytes written since the last. Items from before the first
+    /// write are not protected: a price that included their protection would evict all of them once that ended.
+    private var marks = (versions: SIMD4<UInt64>(repeating: .max), bytes: 0)
 
     /// - Parameter weighsLosses: false with a disk tier, where an item that leaves memory is not lost.
     init(weighsLosses: Bool = true) {
@@ -110,6 +114,12 @@ struct EvictionPolicy: Sendable {
         let (kind, idle) = (ItemKind.make(family: families.number(of: item), item), Float(item.idleMilliseconds))
         let worth = table.worth(of: kind, milliseconds: idle, bytes: Float(item.bytes), meanBytes: meanBytes)
         return worth - WorthTable.position(idle) / 256 + (item.version > marks.versions[0] ? Self.protection : 0)
+    }
+
+    /// The same for a stored item.
+    @inline(__always)
+    mutating func worth(of head: Record, slot: UInt64, now: Now) -> Float {
+        worth(of: ItemTraits(head, slot: slot, needsPrefix: families.hasPrefixes, now: now))
     }
 
     /// Whether an item's use is its first in an epoch of about a tenth of a turnover. The hash staggers the epochs.
@@ -144,6 +154,7 @@ struct EvictionPolicy: Sendable {
     @inline(__always)
     mutating func noteAppend(bytes: Int, version: UInt64) -> Bool {
         (step.bytes, marks.bytes) = (step.bytes &+ bytes, marks.bytes &+ bytes)
+        if marks.versions[0] == .max { marks.versions = SIMD4(repeating: max(1, version) - 1) }
         if marks.bytes &* Self.marksPerTurnover > capacityBytes {
             marks = (SIMD4(marks.versions[1], marks.versions[2], marks.versions[3], max(marks.versions[3], version)), 0)
         }
@@ -166,7 +177,7 @@ struct EvictionPolicy: Sendable {
     mutating func advance(now: Now) -> Bool {
         if step.at == 0 { start(now) }
         let (count, rounds) = (step.bytes * Self.stepsPerTurnover / capacityBytes, step.count / WaitSample.stripeCount)
-        for _ in 0..<min(max(1, count), WaitSample.stripeCount) {
+        for _ in 0..<min(rounds < Self.earlyRounds ? .max : max(1, count), WaitSample.stripeCount) {
             let stripe = step.count % WaitSample.stripeCount
             sample.sweep(stripe: stripe, now: UInt32(truncatingIfNeeded: now.unixMilliseconds), in: &table)
             let fading = 1 / (Float(Self.roundsPerTurnover) * Self.memoryTurnovers)

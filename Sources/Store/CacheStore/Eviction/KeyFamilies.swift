@@ -36,6 +36,8 @@ struct KeyFamilies: Sendable {
     /// No number from this one on has been a family.
     private var end = 1
     private var hand = 0
+    /// Until a family has a prefix, `number` does not need that of an item.
+    private(set) var hasPrefixes = false
 
     /// A hash of the tenant and the first two words of a stored key that a delimiter follows. It skips versions such as `v2`,
     /// and ends before an id. It is 0 if there is neither a tenant nor such a word.
@@ -82,6 +84,7 @@ struct KeyFamilies: Sendable {
                 if established[number] == name { return nil }
                 guard credits[number] >= Self.creditsMin else { continue }
                 (established[number], end) = (name, max(end, number + 1))
+                hasPrefixes = established.contains { $0 >> 5 != 0 }
                 return number
             } else if let spare = (1..<limit).first(where: { credits[$0] < 1 }) {
                 (names[spare], credits[spare], established[spare]) = (name, 1, 0)

@@ -31,9 +31,10 @@ struct VictimSurvey {
     private(set) var price = Float.infinity
     /// The Unix millisecond of the survey.
     private(set) var takenAt: UInt64 = 0
-    private var candidates = SIMD32<UInt32>.zero
-    /// The share of each candidate that cleaning would free; negative once it is taken.
-    private var yields = SIMD32<Float>(repeating: -1)
+    /// The surveyed segments that were not taken, and the share of each that cleaning would free.
+    private var candidates: [(segment: UInt32, yield: Float)] = []
+    /// The same for the oldest segment of new items.
+    private var appraisedOldest: (segment: UInt32, yield: Float)?
     private var usesLeft = 0
     private var random = Xoshiro256(seed: 1)
 
@@ -50,15 +51,18 @@ struct VictimSurvey {
     ) {
         let (pools, rows) = (items.segments.pools(of: reservation), items.segments.rows)
         let total = pools.small.count + pools.main.count
-        var (due, count, probeCount, usedBytes) = (Int(random.next() % UInt64(max(1, total))), 0, 0, 0 as Float)
+        var (due, probeCount, usedBytes) = (Int(random.next() % UInt64(max(1, total))), 0, 0 as Float)
+        candidates.removeAll(keepingCapacity: true)
+        appraisedOldest = nil
         for pool in 0..<2 {
             var segment = pool == 0 ? pools.small.oldest : pools.main.oldest
             while segment != SegmentTable.none {
                 due += min(total, Self.segmentCount)
                 if due >= total {
-                    probeCount += Self.gather(segment, as: count, items, into: .init(rebasing: probes[probeCount...]))
-                    (candidates[count], usedBytes) = (segment, usedBytes + Float(rows[Int(segment)].used))
-                    (due, count) = (due - total, count + 1)
+                    let rest = UnsafeMutableBufferPointer(rebasing: probes[probeCount...])
+                    probeCount += Self.gather(segment, as: candidates.count, items, into: rest)
+                    candidates.append((segment, 1))
+                    (due, usedBytes) = (due - total, usedBytes + Float(rows[Int(segment)].used))
                 }
                 segment = rows[Int(segment)].next
             }
@@ -67,14 +71,14 @@ struct VictimSurvey {
         for index in live.indices { live[index].worth = appraise(live[index].location, live[index].hash) ?? -.infinity }
         live = live[..<live.partition { $0.worth == -.infinity }]
         let liveBytes = live.reduce(0) { $0 + $1.bytes }
-        price = Self.worth(atBytes: share * usedBytes - (usedBytes - liveBytes), in: .init(rebasing: live))
-        yields = SIMD32(repeating: -1)
-        for index in 0..<count { yields[index] = 1 }
+        let (bytes, ranked) = (share * usedBytes - (usedBytes - liveBytes), UnsafeMutableBufferPointer(rebasing: live))
+        // If cheap items are a little fewer than the share, the price rises only to twice their worth.
+        price = min(Self.worth(atBytes: bytes, in: ranked), Self.worth(atBytes: bytes / 2, in: ranked) + 1)
         for probe in live {
-            yields[probe.candidate] -=
-                cost(probe.worth) * probe.bytes / Float(rows[Int(candidates[probe.candidate])].used)
+            let used = Float(rows[Int(candidates[probe.candidate].segment)].used)
+            candidates[probe.candidate].yield -= cost(probe.worth) * probe.bytes / used
         }
-        (usesLeft, takenAt) = (Self.oldestUses * max(1, count / Self.choice), now.unixMilliseconds)
+        (usesLeft, takenAt) = (Self.oldestUses * max(1, candidates.count / Self.choice), now.unixMilliseconds)
     }
 
     /// The best surveyed segment that is left, or the oldest one of new items if that is better. Nil if there is neither.
@@ -85,22 +89,23 @@ struct VictimSurvey {
         _ appraise: Appraisal
     ) -> (segment: UInt32, yield: Float)? {
         let (oldest, rows) = (items.segments.pools(of: reservation).small.oldest, items.segments.rows)
-        var best: Int?
-        for index in yields.indices where yields[index] > best.map({ yields[$0] }) ?? -0.5 {
+        var found: (segment: UInt32, yield: Float)?
+        for (segment, yield) in candidates where yield > found?.yield ?? -0.5 {
             // The segment may have been freed since the survey.
-            let row = rows[Int(candidates[index])]
-            if row.role == .small || row.role == .main, row.reservation == reservation { best = index }
+            let row = rows[Int(segment)]
+            if row.role == .small || row.role == .main, row.reservation == reservation { found = (segment, yield) }
         }
-        var found = best.map { (segment: candidates[$0], yield: yields[$0]) }
-        if oldest != SegmentTable.none {
+        if oldest != SegmentTable.none, oldest != appraisedOldest?.segment {
             let kept = probes[..<Self.gather(oldest, as: 0, items, into: probes)].reduce(0) { sum, probe in
                 sum + cost(appraise(probe.location, probe.hash) ?? -.infinity) * probe.bytes
             }
-            let yield = 1 - kept / Float(max(1, rows[Int(oldest)].used))
-            if yield >= found?.yield ?? -1 { found = (oldest, yield) }
+            appraisedOldest = (oldest, 1 - kept / Float(max(1, rows[Int(oldest)].used)))
+        }
+        if let first = appraisedOldest, first.segment == oldest, first.yield >= found?.yield ?? -1 {
+            (found, appraisedOldest) = (first, nil)
         }
         usesLeft -= found?.segment == oldest ? 1 : Self.oldestUses
-        if let found { yields.replace(with: -1, where: candidates .== found.segment) }
+        candidates.removeAll { $0.segment == found?.segment }
         return found
     }
 

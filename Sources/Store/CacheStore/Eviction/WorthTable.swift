@@ -27,11 +27,6 @@ struct WorthTable: Sendable {
     /// Losses are rare, so their counts fade this many times more slowly.
     private static let lossMemory: Float = 4
 
-    /// The imagined hits of an age by frequency, and those of a fetched item at least. A key that was written without
-    /// a miss gets more than a refilled one, because its content may be lost.
-    private static let priorHits = (byFrequency: SIMD4<Float>(1, 0.5, 2, 4), fetched: 1.5 as Float)
-    private static let rateDecay: Float = 0.95
-
     private let inPlace = InPlace()
     /// A hit that prevents a loss counts as so many.
     private let lossWeight: Float
@@ -134,8 +129,24 @@ struct WorthTable: Sendable {
         }
     }
 
-    /// Each age also has imagined hits, which rise with the frequency. Their rate falls with age as LRU assumes, and stays
-    /// below that of the previous age. Otherwise items that are never read would seem best at the ages that few have reached.
+    /// The imagined hits of each age, and how fast they vanish while keys wait. They decide only where real hits are few.
+    ///
+    /// Without counts, worth rises with the frequency. A key that was written without a miss gets more than a refilled one,
+    /// because its content may be lost. Among many keys that wait in vain, the order is another: those that were read once or
+    /// twice have served their purpose, and those that nobody has asked for are a scan. Keys that were in demand may be again.
+    private static func prior(of kind: UInt8) -> (hits: Float, doubt: Float) {
+        switch (ItemKind.frequency(of: kind), ItemKind.isFetched(kind)) {
+        case (0, false): (1, 8)
+        case (1, false): (0.5, 0)
+        case (2, false): (2, 0)
+        case (0...1, true): (1.5, 256)
+        case (2, true): (2, 256)
+        default: (4, 0)
+        }
+    }
+
+    /// The rate of the imagined hits falls with age as LRU assumes, also from the rate at the previous age. Otherwise items
+    /// that are never read would seem best at the ages that few have reached.
     ///
     /// - Parameter rate: the hits per millisecond at the previous age, and then at this one.
     private func outlook(
@@ -147,18 +158,15 @@ struct WorthTable: Sendable {
     ) -> Outlook {
         let width = Self.start(of: age + 1) - Self.start(of: age)
         let middle = Self.start(of: age) + width / 2
-        let prior = max(
-            Self.priorHits.byFrequency[ItemKind.frequency(of: kind)],
-            ItemKind.isFetched(kind) ? Self.priorHits.fetched : 0
-        )
-        var (hits, ends): (Float, Float) = (0, 0)
-        var waited = (middle + turnover / 4) * max(1, middle / turnover)
+        let (prior, priorWait) = (Self.prior(of: kind), (middle + turnover / 4) * max(1, middle / turnover))
+        let decay = 1 - width / (Self.start(of: age + 1) + turnover / 4)
+        var (hits, ends, waited): (Float, Float, Float) = (0, 0, priorWait)
         for near in max(0, age - 1)...min(age + 1, Self.ageCount - 1) {
             let (cell, weight): (Cell, Float) = (self[kind, near], near == age ? 1 : 0.5)
             (hits, ends) = (hits + weight * cell.hits, ends + weight * cell.ends)
             waited += weight * cell.waited
         }
-        hits += min(rate * Self.rateDecay * waited, prior)
+        hits += min(rate * decay * waited, prior.hits / (1 + prior.doubt * (waited / priorWait - 1)))
         rate = hits / waited
         let leaves = (hits + ends) / waited
         let left = -expm1f(-leaves * width)

@@ -45,7 +45,7 @@ struct ReservationPolicies: ~Copyable {
     @inline(__always)
     func worth(of head: Record, slot: UInt64, in number: Int, keptBytesBelow: Int = 0, now: Now) -> Float {
         let isKept = !head.isChunked && head.valueBytes < keptBytesBelow
-        return policies[number].worth(of: ItemTraits(head, slot: slot, now: now))
+        return policies[number].worth(of: head, slot: slot, now: now)
             + (isKept ? 2 * EvictionPolicy.protection : 0)
     }
 
