@@ -76,7 +76,7 @@ extension Shard {
     ///   - isRecorded: whether `takeEvictions` returns it, for further nodes.
     public mutating func evict(_ eviction: Eviction, keepsRead: Bool, isRecorded: Bool, now: Now) -> SharedEviction {
         releaseLimbo()
-        guard let slot = locate(eviction) else { return .absent }
+        guard let slot = items.locate(eviction) else { return .absent }
         if keepsRead, Slot.frequency(slot.pointee) > 0, cleaner.isWorthKeeping(slot.pointee, items, now: now) {
             Slot.lowerFrequency(slot)
             return .kept
@@ -84,12 +84,14 @@ extension Shard {
         cleaner.evict(slot, eviction.hash, isRecorded: isRecorded, followsPeer: true, &items, now: now)
         return .evicted
     }
+}
 
-    private func locate(_ eviction: Eviction) -> SlotPointer? {
-        items.index.first(eviction.hash) { slot in
-            let record = items.record(slot)
+extension ItemTable {
+    fileprivate func locate(_ eviction: Eviction) -> SlotPointer? {
+        index.first(eviction.hash) { slot in
+            let record = record(slot)
             return !Slot.isTombstone(slot) && record.version == eviction.version
-                && items.hash(of: slot) == eviction.hash
+                && hash(of: slot) == eviction.hash
         }
     }
 }

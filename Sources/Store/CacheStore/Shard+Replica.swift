@@ -32,7 +32,7 @@ extension Shard {
                 metaFlags: item.metaFlags
             )
             if write(content, over: items.locate(item.hash, item.key), now: now) {
-                if item.frequency > 0 { raiseFrequency(item) }
+                if item.frequency > 0 { items.raiseFrequency(item) }
                 return true
             }
             // The primary had room for the item and this replica has none, so it counts as evicted.
@@ -65,15 +65,10 @@ extension Shard {
             (Slot.isInMemory(slot.pointee) && alter(slot, item.hash, to: state, now: now) != nil)
                 || alterStub(item.hash, from: version, to: state, now: now)
         {
-            if item.frequency > 0 { raiseFrequency(item) }
+            if item.frequency > 0 { items.raiseFrequency(item) }
             return
         }
         if let slot = items.locate(item.hash, item.key) { items.unlink(slot, item.hash) }
-    }
-
-    /// Adopts the access frequency that an item had at the node which sent it.
-    private func raiseFrequency(_ item: ItemView) {
-        if let slot = items.locate(item.hash, item.key) { Slot.raiseFrequency(slot, to: item.frequency) }
     }
 
     /// Removes a key and leaves a tombstone of that version, also where the key is absent.
@@ -133,5 +128,12 @@ extension Shard {
         }
         if Slot.isInMemory(slot.pointee) { items.record(slot.pointee).noteAccess(now.unixSeconds) }
         noteUse(slot, hash, as: isPrimary ? .hit : .departure, now)
+    }
+}
+
+extension ItemTable {
+    /// Adopts the access frequency that an item had at the node which sent it.
+    fileprivate func raiseFrequency(_ item: ItemView) {
+        if let slot = locate(item.hash, item.key) { Slot.raiseFrequency(slot, to: item.frequency) }
     }
 }

@@ -71,7 +71,7 @@ extension Shard {
         guard bytes <= items.layout.recordBytesMax else {
             return writeChunks(content, compresses: compresses, over: old, now: now)
         }
-        if let old, rewrite(old, draft, bytes, content.hash, now) {
+        if let old, items.rewrite(old, draft, bytes, content.hash, now) {
             items.counters.totalItems &+= 1
             return true
         }
@@ -84,21 +84,6 @@ extension Shard {
             over: old,
             now: now
         )
-    }
-
-    /// Overwrites an item in place, if the new one fits and either both or neither have an expiry.
-    private mutating func rewrite(
-        _ slot: SlotPointer,
-        _ draft: RecordDraft,
-        _ bytes: Int,
-        _ hash: UInt64,
-        _ now: Now
-    ) -> Bool {
-        let record = items.record(slot.pointee)
-        guard record.kind == .item, record.isPlain, (record.expiry == 0) == (draft.expiry == 0) else { return false }
-        guard bytes <= record.byteCount else { return false }
-        items.overwrite(Slot.location(slot.pointee), with: draft, hash: hash, unixSeconds: now.unixSeconds)
-        return true
     }
 
     /// Appends an item in one record, and lets the index point to it.
@@ -304,5 +289,22 @@ extension Shard {
             items.release(Slot.location(before), withChunks: false)
             return slot
         }
+    }
+}
+
+extension ItemTable {
+    /// Overwrites an item in place, if the new one fits and either both or neither have an expiry.
+    fileprivate mutating func rewrite(
+        _ slot: SlotPointer,
+        _ draft: RecordDraft,
+        _ bytes: Int,
+        _ hash: UInt64,
+        _ now: Now
+    ) -> Bool {
+        let record = record(slot.pointee)
+        guard record.kind == .item, record.isPlain, (record.expiry == 0) == (draft.expiry == 0) else { return false }
+        guard bytes <= record.byteCount else { return false }
+        overwrite(Slot.location(slot.pointee), with: draft, hash: hash, unixSeconds: now.unixSeconds)
+        return true
     }
 }

@@ -22,22 +22,12 @@ extension Shard {
             !items.isHidden(record)
         else { return nil }
         // An altered item that was promoted and demoted meanwhile has the same version, but its state is in a newer record.
-        return record.item.isAltered && items.stub(slot.pointee).alteration == nil ? nil : view(record, slot)
+        return record.item.isAltered && items.stub(slot.pointee).alteration == nil ? nil : items.view(record, slot)
     }
 
     func liveStub(_ hash: UInt64, _ now: Now) -> SlotPointer? {
         guard items.stubs.count > 0, let slot = items.locateStub(hash) else { return nil }
         return items.isDead(items.record(slot.pointee), hash, now) ? nil : slot
-    }
-
-    /// The stub that still points to an item's record. A reused region may have a newer record of the key in the same range.
-    private func locateStub(of item: DiskItem) -> SlotPointer? {
-        guard let slot = items.locateStub(item.hash, at: item.range) else { return nil }
-        return items.disk?.item(items.stub(slot.pointee).fields).position == item.position ? slot : nil
-    }
-
-    private func view(_ record: DiskRecord, _ slot: SlotPointer) -> ItemView {
-        record.view(items.stub(slot.pointee).fields, frequency: Slot.frequency(slot.pointee))
     }
 
     // MARK: Back to memory
@@ -93,7 +83,7 @@ extension Shard {
     ///
     /// - Parameter isMissing: see `Cleaner.discard(unreadable:)`.
     public mutating func discard(unreadable item: DiskItem, isMissing: Bool, now: Now) {
-        guard let slot = locateStub(of: item) else { return }
+        guard let slot = items.locateStub(of: item) else { return }
         releaseLimbo()
         cleaner.discard(unreadable: slot, item.hash, isMissing: isMissing, &items, now: now)
     }
@@ -150,8 +140,8 @@ extension Shard {
     ///
     /// - Parameter isAged: the item is kept because it was read, so it loses one read.
     mutating func rewrite(_ record: DiskRecord, isAged: Bool, now: Now) -> Bool {
-        guard let disk = items.disk, let slot = locateStub(of: record.item) else { return true }
-        switch move(record, at: slot, in: disk, now) {
+        guard let disk = items.disk, let slot = items.locateStub(of: record.item) else { return true }
+        switch items.move(record, at: slot, in: disk, now) {
         case nil: if isAged { Slot.lowerFrequency(slot) }
         case .busy: return false
         case .behind where cleaner.evictionLog.keepsLostItems: items.loseRecord(slot)
@@ -163,21 +153,10 @@ extension Shard {
     /// Moves an item to the end of the log if it has spent its last read on overruling a replica's eviction. Left in place,
     /// it would be evicted next, because the nodes of a slice reach an item at about the same time.
     public mutating func renew(overruling record: DiskRecord, now: Now) {
-        guard let disk = items.disk, let slot = locateStub(of: record.item), Slot.frequency(slot.pointee) == 0,
+        guard let disk = items.disk, let slot = items.locateStub(of: record.item), Slot.frequency(slot.pointee) == 0,
             disk.mayCopy, disk.pressure(now: now.instant) != .severe
         else { return }
-        _ = move(record, at: slot, in: disk, now)
-    }
-
-    private func move(_ record: DiskRecord, at slot: SlotPointer, in disk: DiskLog, _ now: Now) -> DiskLog.Refusal? {
-        switch disk.append(view(record, slot), .copy, now: now) {
-        case .success(let copy):
-            var stub = items.stub(slot.pointee).fields
-            disk.release(exchange(&stub.range, with: copy.range))
-            items.stub(slot.pointee).write(stub)
-            return nil
-        case .failure(let refusal): return refusal
-        }
+        _ = items.move(record, at: slot, in: disk, now)
     }
 
     mutating func sweepStubs(limit: Int, now: Now) { stubSweep.advance(limit: limit, &items, &cleaner, now: now) }
@@ -185,5 +164,29 @@ extension Shard {
     mutating func demoteItems(olderThan milliseconds: UInt64, now: Now) {
         releaseLimbo()
         cleaner.demote(openedBefore: now.unixMilliseconds - min(now.unixMilliseconds, milliseconds), &items, now: now)
+    }
+}
+
+extension ItemTable {
+    /// The stub that still points to an item's record. A reused region may have a newer record of the key in the same range.
+    fileprivate func locateStub(of item: DiskItem) -> SlotPointer? {
+        guard let slot = locateStub(item.hash, at: item.range) else { return nil }
+        return disk?.item(stub(slot.pointee).fields).position == item.position ? slot : nil
+    }
+
+    fileprivate func view(_ record: DiskRecord, _ slot: SlotPointer) -> ItemView {
+        record.view(stub(slot.pointee).fields, frequency: Slot.frequency(slot.pointee))
+    }
+
+    fileprivate func move(_ record: DiskRecord, at slot: SlotPointer, in disk: DiskLog, _ now: Now) -> DiskLog.Refusal?
+    {
+        switch disk.append(view(record, slot), .copy, now: now) {
+        case .success(let copy):
+            var stub = stub(slot.pointee).fields
+            disk.release(exchange(&stub.range, with: copy.range))
+            self.stub(slot.pointee).write(stub)
+            return nil
+        case .failure(let refusal): return refusal
+        }
     }
 }
