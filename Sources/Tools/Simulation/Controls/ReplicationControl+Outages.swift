@@ -56,7 +56,8 @@ extension ReplicationControl {
             "executesInputAfterReset",
             NodeRules(.without(\.executesInputAfterReset)),
             breaks: .deletesRun,
-            in: "nodes=3 clients=0 buffers=16384; storeBatch 200; run 1000; crash n3; deleteBatch 300; run 1500; startAll; "
+            in:
+                "nodes=3 clients=0 buffers=16384; storeBatch 200; run 1000; crash n3; deleteBatch 300; run 1500; startAll; "
                 + "settle 60000; checkBatch"
         ),
         ReplicationControl(
