@@ -252,11 +252,10 @@ import Testing
     )
     func `replies keep their order, and later writes wait`(_ requests: String, _ replies: String) {
         let rig = Rig()
-        let early = rig.reader.ask(requests)
-        #expect(rig.worker.plane.requestCount == 1)
+        #expect(rig.reader.ask(requests) == "")
         rig.wake()
         rig.reader.pump()
-        #expect(early + rig.reader.take() == replies)
+        #expect(rig.reader.take() == replies)
         #expect(rig.isIdle)
     }
 

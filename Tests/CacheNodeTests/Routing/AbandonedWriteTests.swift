@@ -25,11 +25,17 @@ import Testing
     init() { self.init(rules: .all) }
 
     /// Node 2 is the primary of the key `far`, and is not connected yet.
-    private init(rules: ReplicationRules) {
+    private init(rules: ReplicationRules, version: ClusterVersion = .newest) {
         var configuration = DataPlaneConfiguration()
         configuration.rules = rules
-        worker = TestWorker(others: [slice: PeerNumber(2)], configuration: configuration)
+        worker = TestWorker(others: [slice: PeerNumber(2)], configuration: configuration, clusterVersion: version)
         worker.plane.closureProbe = probe
+    }
+
+    /// Below cluster version 6, each request for a key waits for the reply to the previous one.
+    private static func serial() -> (suite: Self, worker: TestWorker) {
+        let suite = Self(rules: .all, version: .fifth)
+        return (suite, suite.worker)
     }
 
     private func ask(_ text: String) -> String { TestClient(worker).ask(text) }
@@ -150,25 +156,27 @@ import Testing
     }
 
     @Test func `input behind a stalled request is overdue too`() throws {
+        let (suite, worker) = Self.serial()
         worker.connect(2)
         let client = TestClient(worker)
         client.send("delete far\r\nget far\r\nset k 0 0 1\r\n1\r\n")
         let request = try #require(try worker.takeForwarded().first)
         worker.pass(200)
-        probe.isClosed = true
+        suite.probe.isClosed = true
         worker.respond(request, .deleted)
         client.pump()
         #expect(client.untaken == 0)
-        #expect(ask("get k\r\n") == "END\r\n")
+        #expect(suite.ask("get k\r\n") == "END\r\n")
     }
 
     @Test func `a write that has waited behind a stalled request is forwarded as overdue`() throws {
+        let (suite, worker) = Self.serial()
         worker.connect(2)
         let client = TestClient(worker)
         client.send("delete far\r\nset far 0 0 1\r\n1\r\n")
         let request = try #require(try worker.takeForwarded().first)
         worker.pass(180)
-        report(time: 9000)
+        suite.report(time: 9000)
         worker.respond(request, .deleted)
         client.pump()
         #expect(try worker.takeForwarded().map(\.abandonableAt) == [9000])
@@ -236,8 +244,9 @@ import Testing
     }
 
     @Test func `a long pipeline of a closed client is stored as long as it moves`() throws {
+        let (suite, worker) = Self.serial()
         worker.connect(2)
-        probe.isClosed = true
+        suite.probe.isClosed = true
         let client = TestClient(worker)
         client.send(String(repeating: "set far 0 0 1 noreply\r\n1\r\n", count: 10))
         for _ in 0..<10 {
@@ -250,9 +259,10 @@ import Testing
     }
 
     @Test func `a pipeline that moves behind a reply that does not come is overdue`() throws {
+        let (suite, worker) = Self.serial()
         worker.publish(Slice.index(of: KeyHash.hash(Array("other".utf8))), PeerNumber(2))
         worker.connect(2)
-        probe.isClosed = true
+        suite.probe.isClosed = true
         let client = TestClient(worker)
         client.send("get other\r\n" + String(repeating: "set far 0 0 1\r\n1\r\n", count: 3))
         var verbs: [RequestFrame.Verb] = []
@@ -267,13 +277,14 @@ import Testing
     }
 
     @Test func `a write's wait in its session and its time on the way add up`() throws {
+        let (suite, worker) = Self.serial()
         worker.publish(Slice.index(of: KeyHash.hash(Array("other".utf8))), PeerNumber(2))
         worker.connect(2)
         let client = TestClient(worker)
         client.send("get other\r\ndelete far\r\nset far 0 0 1\r\n1\r\n")
         let request = try #require(try worker.takeForwarded().first { $0.verb == .delete })
         worker.pass(60)
-        report(time: 9000)
+        suite.report(time: 9000)
         worker.respond(request, .deleted)
         client.pump()
         #expect(try worker.takeForwarded().map(\.abandonableAt) == [9015])
@@ -281,8 +292,9 @@ import Testing
 
     @Test(arguments: [false, true])
     func `requests that end without a reply do not restart the client's timeout`(isQuiet: Bool) throws {
+        let (suite, worker) = Self.serial()
         worker.connect(2)
-        probe.isClosed = true
+        suite.probe.isClosed = true
         let client = TestClient(worker)
         let first = "delete far\(isQuiet ? " noreply" : "")\r\n"
         client.send(first + "delete far\r\n" + "set far 0 0 1\r\n1\r\n")
@@ -294,6 +306,21 @@ import Testing
             client.pump()
         }
         #expect(try worker.takeForwarded().map(\.verb) == [isQuiet ? .discard : .set])
+    }
+
+    @Test(arguments: [false, true])
+    func `a write that was refused behind a stalled one is overdue`(isClosed: Bool) throws {
+        worker.connect(2)
+        TestClient(worker).send("set far 0 0 1\r\n1\r\nset far 0 0 1\r\n2\r\n")
+        let sent = try worker.takeForwarded()
+        try #require(sent.count == 2)
+        worker.respond(sent[1], .later)
+        worker.pass(180)
+        report(time: 9000)
+        probe.isClosed = isClosed
+        worker.respond(sent[0], .stored)
+        let repeated = try #require(try worker.takeForwarded().first)
+        #expect(isClosed ? repeated.verb == .discard : repeated.verb == .set && repeated.abandonableAt == 9000)
     }
 
     @Test func `a write that the primary returns is sent again, unless its client has left`() throws {
