@@ -255,7 +255,9 @@ extension World {
         // A side that continued without a quorum discards its data when it rejoins, so its writes are lost.
         case .rejoins:
             process.hasRejoined = true
-            if let forkedAt = process.forkedAt.take(), !isSafe { history.discardMisses(since: forkedAt) }
+            // The side with the quorum can be discarded too. It may have emptied the other side's slices before that forked.
+            let since = process.forkedAt.take() ?? (isSplit ? history.lastCalmTime : nil)
+            if let since, !isSafe { history.discardMisses(since: since) }
             if !isSafe { (monitor.isLossAllowed, monitor.isMergeIncomplete) = (true, true) }
         default: break
         }
