@@ -314,7 +314,7 @@ import Testing
         TestClient(worker).send("set far 0 0 1\r\n1\r\nset far 0 0 1\r\n2\r\n")
         let sent = try worker.takeForwarded()
         try #require(sent.count == 2)
-        worker.respond(sent[1], .later)
+        worker.respondLater(sent[1])
         worker.pass(180)
         report(time: 9000)
         probe.isClosed = isClosed

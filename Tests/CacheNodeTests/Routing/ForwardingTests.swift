@@ -169,7 +169,7 @@ import Testing
         let first = try worker.takeForwarded()
         try #require(first.map(\.verb) == [.set, .get])
         #expect(client.untaken == 0)
-        worker.respond(first[1], .later)
+        worker.respondLater(first[1])
         #expect(try worker.takeForwarded().isEmpty)
         worker.respond(first[0], .stored)
         let second = try worker.takeForwarded()

@@ -282,6 +282,10 @@ final class TestWorker {
         if let peer { name.append(Self.nodeGeneration(peer)) }
         respond(request, .notPrimary, name.array(), number: 1)
     }
+
+    func respondLater(_ request: Forwarded) {
+        plane.receive(ResponseFrame(id: request.id, reply: .later), from: request.peer, &turn)
+    }
 }
 
 /// A client of a worker.
