@@ -27,7 +27,9 @@ class GatewayOverloadTest(ClusterTest):
     def setUp(self) -> None:
         self.nodes = self.cluster(memory=MEMORY, arguments=ITEM_SIZE)
         self.generator = Generator(pathlib.Path(self.nodes.henge).parent)
-        cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=Values.of(20_000))
+        # Eviction would prefer smaller values to those that the tests read.
+        values = Values.of(large_reads.LOKI.value_bytes)
+        cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=values)
         cache.fill(self.nodes.clients(), 1.2)
         self.gateway = self.enterContext(Gateway(self.nodes, arguments=ITEM_SIZE))
         self.addresses = {"g1": self.gateway.client}

@@ -13,7 +13,7 @@ import support
 from documents import TOP
 from harness import workload
 from harness.cluster_watch import covered_seconds
-from harness.full_cache import MISSING, RECENT_EVERY, Census, FullCache, Survival
+from harness.full_cache import MISSING, RECENT_EVERY, Census, FullCache, Survival, Values
 from harness.generator import Generator
 from harness.large_reads import Gets, LargeReads, balanced_keys
 from harness.memory_watch import MIB, MemoryWatch
@@ -72,7 +72,9 @@ class OneNodeTest(ClusterTest):
         self.node = self.cluster(1, seeds=False, replicas=0, memory="32M")
 
     def test_a_full_cache_has_evicted_and_a_census_protects_no_item(self) -> None:
-        cache = FullCache(Generator(pathlib.Path(self.node.henge).parent), 32 * MIB, seed=support.seed)
+        # With one size, only age and reads decide what is evicted.
+        generator = Generator(pathlib.Path(self.node.henge).parent)
+        cache = FullCache(generator, 32 * MIB, seed=support.seed, values=Values.of(4000))
         clients = self.node.clients()
         cache.fill(clients, 0.05)
         unread = cache.census(clients)

@@ -30,9 +30,9 @@ class OverloadTest(ClusterTest):
         self.nodes = self.cluster(memory=MEMORY, arguments=("--max-item-size", "2M"))
         self.generator = Generator(pathlib.Path(self.nodes.henge).parent)
 
-    def fill_memory(self) -> None:
-        """Unused memory of the store would hide as much overhead."""
-        cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=Values.of(20_000))
+    def fill_memory(self, value_bytes: int = 20_000) -> None:
+        """Unused memory of the store would hide as much overhead. Unread values that are larger than these leave first."""
+        cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=Values.of(value_bytes))
         cache.fill(self.nodes.clients(), 1.2)
 
     @contextlib.contextmanager
@@ -95,7 +95,7 @@ class OverloadTest(ClusterTest):
             self.assertGreater(delivery.delivered, 0)
 
     def check_unread(self, gets: Gets, check_delivery: Callable[[LargeReads], None]) -> None:
-        self.fill_memory()
+        self.fill_memory(gets.value_bytes)
         reads = LargeReads(gets, self.nodes.node("n1").client, MEMORY_BYTES)
         with self.within_memory_and_unfenced(), reads.sent():
             self.wait_until_replies_stop_arriving()
@@ -103,7 +103,7 @@ class OverloadTest(ClusterTest):
             check_delivery(reads)
 
     def test_four_gets_of_256_large_values_deliver_all_within_the_memory_bound(self) -> None:
-        self.fill_memory()
+        self.fill_memory(large_reads.LOKI.value_bytes)
         reads = LargeReads(large_reads.LOKI, self.nodes.node("n1").client, MEMORY_BYTES)
         with self.within_memory_and_unfenced(), reads.sent():
             self.assert_every_value_arrives(reads)

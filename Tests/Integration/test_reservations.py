@@ -17,7 +17,9 @@ from test_users import Users
 
 MEMORY_BYTES = 16 * MIB
 FLOOD_VALUE_BYTES = 6000
-SESSIONS = [f"app:_session_id:{number}" for number in range(2000)]
+SESSIONS = [f"app:_session_id:{number}" for number in range(250)]
+# Smaller sessions would outlast a flood without a reservation too.
+SESSION_BYTES = 8000
 RESERVED = 'henge_reservation_reserved_bytes{reservation="%s"}'
 
 
@@ -31,7 +33,7 @@ def flood(cluster: Cluster, memories: float, user: str = "") -> None:
 def store_sessions(cluster: Cluster, user: str = "") -> None:
     """They take 13% of a node's memory, and are never read."""
     with BatchClient(cluster.node("n1").client, user) as client:
-        client.store((key, 1000, "T86400") for key in SESSIONS)
+        client.store((key, SESSION_BYTES, "T86400") for key in SESSIONS)
 
 
 def lost_sessions(cluster: Cluster, user: str = "") -> int:
@@ -65,7 +67,7 @@ class ChangeTest(HotRestarts):
         file.write_text(settings)
         cluster.run("reload", via="n1")
         await_in_force(cluster, "sessions", is_wanted=False)
-        flood(cluster, 1.1)
+        flood(cluster, 3.3)
         self.assertGreater(lost_sessions(cluster), 0, "the floods were too small to test anything")
 
     @support.long
@@ -117,7 +119,7 @@ class TenantTest(Users):
         blog, other = json.loads(cluster.run("memory", "-o", "json", via="n1").stdout)["reservations"]
         self.assertEqual((blog["name"], blog["reservedBytes"]), ("tenant:blog", MEMORY_BYTES / 4))
         self.assertEqual((blog["items"], blog["evictions"], blog.get("evictionAgeSeconds")), (len(SESSIONS), 0, None))
-        self.assertAlmostEqual(blog["usedBytes"] / len(SESSIONS), 1100, delta=100)
+        self.assertAlmostEqual(blog["usedBytes"] / len(SESSIONS), 1.05 * SESSION_BYTES, delta=0.05 * SESSION_BYTES)
         self.assertGreater(other["usedBytes"], other["reservedBytes"], "the unused part is not lent")
         self.assertLess(other["evictionAgeSeconds"], 600)
         self.assertRegex(cluster.run("memory", via="n1").stdout, r"\ntenant:blog +25\.0% +4\.0M +2\.\dM +0 +-\n")

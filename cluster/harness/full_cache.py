@@ -113,11 +113,12 @@ class FullCache:
         self._written += count
 
     def fill_and_age(self, addresses: Addresses) -> None:
-        """Writes 1.5 times what fits, reads everything, writes a fifth more, and reads every `RECENT_EVERY`th key."""
+        """Writes 1.5 times what fits, reads everything, writes a fifth more, and reads every `RECENT_EVERY`th key often."""
         self.fill(addresses, 1.5)
         self._look_up(addresses, range(self._written), promote=True)
         self.fill(addresses, 0.2)
-        self._look_up(addresses, range(0, self._written, RECENT_EVERY), promote=True)
+        for _ in range(3):
+            self._look_up(addresses, range(0, self._written, RECENT_EVERY), promote=True)
 
     def census(self, addresses: Addresses) -> Census:
         """Which keys hit. It does not count as a read, so it changes nothing about what is evicted next."""
