@@ -92,9 +92,10 @@ struct Cleaner: ~Copyable {
 
     init(pool: SegmentPool, shard: Int, map: ReservationMap) {
         account = PoolAccount(pool: pool, shard: shard)
-        policies = ReservationPolicies(weighsLosses: pool.disk == nil, map: map)
+        let shardBytes = pool.evenShare * pool.layout.segmentBytes
+        policies = ReservationPolicies(weighsLosses: pool.disk == nil, shardBytes: shardBytes, map: map)
         ghosts = pool.ghostTable(of: shard)
-        let missCount = StoreLayout.powerOfTwo(notAbove: pool.evenShare * pool.layout.segmentBytes / 512)
+        let missCount = StoreLayout.powerOfTwo(notAbove: shardBytes / 512)
         misses = pool.disk == nil ? RecentMisses(count: min(missCount, Self.recentMissesMax)) : nil
         evenShare = pool.evenShare
         reserveCount = pool.evenShare < 32 ? 1 : Self.reserve
@@ -560,7 +561,7 @@ struct Cleaner: ~Copyable {
         now: Now
     ) {
         let (record, number) = (items.record(slot.pointee), items.reservation(at: Slot.location(slot.pointee)))
-        if !record.isStub, record.valueBytes >= HotValues.valueBytesMin, !record.isFetched {
+        if !record.isStub, record.valueBytes >= UnreadValues.valueBytesMin, !record.isFetched {
             items.compressor.unread.noteEviction(
                 valueBytes: record.valueBytes,
                 isCompressed: record.isCompressed,

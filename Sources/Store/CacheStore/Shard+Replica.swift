@@ -126,7 +126,12 @@ extension Shard {
             _ = cleaner.evictionLog.record(Eviction(hash: hash, version: Eviction.unknownVersion))
             return
         }
-        if Slot.isInMemory(slot.pointee) { items.record(slot.pointee).noteAccess(now.unixSeconds) }
+        if Slot.isInMemory(slot.pointee) {
+            // No further read of a hot item is hinted in this second.
+            let (record, isHot) = (items.record(slot.pointee), Slot.frequency(slot.pointee) == Slot.frequencyMax)
+            record.noteAccess(now.unixSeconds)
+            cleaner.policies.uses.note(record, atUnixMilliseconds: now.unixMilliseconds + (isHot ? 1000 : 0))
+        }
         noteUse(slot, hash, as: isPrimary ? .hit : .departure, now)
     }
 }

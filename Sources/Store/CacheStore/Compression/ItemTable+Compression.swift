@@ -44,7 +44,8 @@ extension ItemTable {
         guard valueBytes >= HotValues.valueBytesMin else { return false }
         compressor.hot.start()
         if compressor.hot.isHot(hash) { return true }
-        return compressor.mode == .whenFull && pool == .small && compressor.unread.stayPlain
+        return compressor.mode == .whenFull && pool == .small && valueBytes >= UnreadValues.valueBytesMin
+            && compressor.unread.stayPlain
     }
 
     // MARK: Compressing

@@ -5,6 +5,8 @@ import ClusterCore
 /// They are while that prevents their eviction. Once a compressed one is evicted unread, the work was in vain, and they stay
 /// plain. Whether they would fit again can only be found by trying, which is done after a pause and at long intervals.
 struct UnreadValues {
+    /// A smaller value is compressed in any case.
+    static let valueBytesMin = 24 << 10
     /// The next try begins when this multiple of the shard's memory has been evicted, or nothing for so long.
     private static let intervalShards = 16
     private static let pauseMilliseconds: UInt64 = 60_000

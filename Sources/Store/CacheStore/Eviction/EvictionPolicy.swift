@@ -33,12 +33,7 @@ struct ItemTraits {
 extension ItemTraits {
     /// - Parameter needsPrefix: false saves parsing the key.
     @inline(__always)
-    init(_ head: Record, slot: UInt64, needsPrefix: Bool = true, now: Now) {
-        let (written, seconds) = (head.ageMilliseconds(now), Record.idleSeconds(since: head.lastAccess, now: now))
-        // The record has only the second of a later use. The best guess is its middle, or its end for an item in use.
-        let used = UInt64(seconds) &* 1000 &+ now.unixMilliseconds % 1000
-        let isHot = Slot.frequency(slot) == Slot.frequencyMax && head.isFetched && seconds <= 1
-        let guess: UInt64 = isHot ? 1000 : 500
+    init(_ head: Record, slot: UInt64, idleMilliseconds: UInt64, needsPrefix: Bool = true) {
         self.init(
             prefix: needsPrefix ? KeyFamilies.prefix(of: head.key) : 0,
             version: head.version,
@@ -46,7 +41,7 @@ extension ItemTraits {
             frequency: Slot.frequency(slot),
             isFetched: head.isFetched,
             bytes: head.plainByteCount + StubCounts.slotBytes,
-            idleMilliseconds: used < written || isHot ? max(used, guess) - guess : written
+            idleMilliseconds: idleMilliseconds
         )
     }
 }
@@ -118,8 +113,8 @@ struct EvictionPolicy: Sendable {
 
     /// The same for a stored item.
     @inline(__always)
-    mutating func worth(of head: Record, slot: UInt64, now: Now) -> Float {
-        worth(of: ItemTraits(head, slot: slot, needsPrefix: families.hasPrefixes, now: now))
+    mutating func worth(of head: Record, slot: UInt64, idleMilliseconds: UInt64) -> Float {
+        worth(of: ItemTraits(head, slot: slot, idleMilliseconds: idleMilliseconds, needsPrefix: families.hasPrefixes))
     }
 
     /// Whether an item's use is its first in an epoch of about a tenth of a turnover. The hash staggers the epochs.

@@ -25,6 +25,7 @@ extension Shard {
             hint(hash)
         }
         record.noteAccess(now.unixSeconds, isRead: isFetch)
+        cleaner.policies.uses.note(record, atUnixMilliseconds: now.unixMilliseconds)
         if cleaner.policies[number].isSampled(hash), isPrimary { learn(.hit, hash, at: slot, in: number, now) }
         if isFetch, record.mayBeLarge { items.noteLargeRead(record, hash) }
     }
@@ -77,7 +78,7 @@ extension Shard {
     ) {
         var item: ItemTraits?
         if let slot = slot?.pointee, Slot.isInMemory(slot) {
-            item = ItemTraits(items.record(slot), slot: slot, now: now)
+            item = ItemTraits(items.record(slot), slot: slot, idleMilliseconds: 0)
         }
         cleaner.policies[number].note(event, hash, leaving: item, now: now)
     }

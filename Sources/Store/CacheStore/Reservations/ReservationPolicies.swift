@@ -12,9 +12,11 @@ struct ReservationPolicies: ~Copyable {
     private let surveys = UnsafeMutablePointer<VictimSurvey>.allocate(capacity: ReservationMap.countMax)
     private let probes = UnsafeMutableBufferPointer<VictimSurvey.Probe>.allocate(capacity: VictimSurvey.probeCount)
     private(set) var count = 0
+    let uses: RecentUses
 
-    init(weighsLosses: Bool, map: ReservationMap) {
+    init(weighsLosses: Bool, shardBytes: Int, map: ReservationMap) {
         self.weighsLosses = weighsLosses
+        uses = RecentUses(shardBytes: shardBytes)
         divide(continuing: Array(repeating: nil, count: map.count))
     }
 
@@ -45,7 +47,7 @@ struct ReservationPolicies: ~Copyable {
     @inline(__always)
     func worth(of head: Record, slot: UInt64, in number: Int, keptBytesBelow: Int = 0, now: Now) -> Float {
         let isKept = !head.isChunked && head.valueBytes < keptBytesBelow
-        return policies[number].worth(of: head, slot: slot, now: now)
+        return policies[number].worth(of: head, slot: slot, idleMilliseconds: uses.idleMilliseconds(of: head, now: now))
             + (isKept ? 2 * EvictionPolicy.protection : 0)
     }
 
