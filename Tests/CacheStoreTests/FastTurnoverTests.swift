@@ -21,7 +21,8 @@ import Testing
 
         /// Zipf's distribution, for an exponent below 1.
         func draw(_ count: Int, among keys: Int, exponent: Double) -> [Int] {
-            (0..<count).map { _ in Int(Double(keys) * pow(Double.random(in: 0..<1, using: &random), 1 / (1 - exponent))) }
+            (0..<count).map { _ in Int(Double(keys) * pow(Double.random(in: 0..<1, using: &random), 1 / (1 - exponent)))
+            }
         }
 
         /// Reads 150 keys in a millisecond.
