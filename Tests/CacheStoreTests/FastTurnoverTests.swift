@@ -25,19 +25,32 @@ import Testing
             }
         }
 
+        /// A key begins with its hash, and sessions, which have negative numbers, differ from rows by their TTL.
+        private func withKey<Result>(_ number: Int, _ body: (UInt64, UnsafeRawBufferPointer) -> Result) -> Result {
+            let hash = TestStore.hash(abs(number), in: [1])
+            return withUnsafeBytes(of: hash) { body(hash, $0) }
+        }
+
         /// Reads 150 keys in a millisecond.
         func missing(_ numbers: [Int]) -> [Int] {
             store.time += UInt64(numbers.count / 150)
             return numbers.filter { number in
-                let hash = TestStore.hash(number, in: [1])
-                return withUnsafeBytes(of: hash) { store.shards[0].find(hash: hash, key: $0, now: store.now) == nil }
+                withKey(number) { store.shards[0].find(hash: $0, key: $1, now: store.now) == nil }
             }
         }
 
         /// Returns the number of keys that it has written.
         func refill(_ numbers: [Int]) -> Int {
             let missed = Set(missing(numbers)).sorted()
-            for number in missed { store.set(TestStore.hash(number, in: [1]), value) }
+            for number in missed {
+                withKey(number) { hash, key in
+                    value.withUnsafeBytes {
+                        let expiry = number < 0 ? store.now.unixSeconds + 86_400 : 0
+                        let operation = Operation(.set, hash: hash, key: key, value: $0, expiry: expiry)
+                        _ = store.shards[0].apply(operation, version: store.nextVersion(), now: store.now)
+                    }
+                }
+            }
             store.time += UInt64(missed.count / 50)
             store.tick()
             return missed.count
@@ -53,5 +66,23 @@ import Testing
             }
         }
         #expect((misses[2] + misses[3]) * 10 < 2 * misses[0] * 11, "\(misses)")
+    }
+
+    /// The misses become fewer as the store fills, so each session waits longer than any before it.
+    @Test(.slow, arguments: 1...3 as ClosedRange<UInt64>)
+    func `sessions beside busy rows live until their first read`(seed: UInt64) {
+        let rig = Rig(seed: seed)
+        var (written, lost, asked) = (0, 0, 0)
+        var waiting: ArraySlice<(written: Int, numbers: [Int])> = []
+        while written < 4 * Rig.capacity {
+            let sessions = (0..<20).map { -(1 << 24 + 20 * written + $0) }
+            written += rig.refill(rig.draw(1000, among: 6 * Rig.capacity, exponent: 0.8) + sessions)
+            waiting.append((written, sessions))
+            while let first = waiting.first, (written - first.written) * 10 > 3 * Rig.capacity {
+                lost += rig.missing(waiting.removeFirst().numbers).count
+                if written > Rig.capacity { asked += 20 }
+            }
+        }
+        #expect(lost * 50 < asked, "\(lost) of \(asked)")
     }
 }

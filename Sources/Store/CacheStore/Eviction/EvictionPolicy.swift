@@ -88,7 +88,7 @@ struct EvictionPolicy: Sendable {
     /// - Parameter weighsLosses: false with a disk tier, where an item that leaves memory is not lost.
     init(weighsLosses: Bool = true) {
         table = WorthTable(lossWeight: weighsLosses ? Self.lossWeight : 1)
-        table.reset(0..<ItemKind.perFamily, turnover: turnover)
+        table.reset(family: 0, from: nil, turnover: turnover)
     }
 
     /// Takes note of the reservation's size when it is full, and of what it holds now.
@@ -137,8 +137,8 @@ struct EvictionPolicy: Sendable {
         let clock = UInt32(truncatingIfNeeded: now.unixMilliseconds)
         sample.note(event, hash, now: clock, in: &table)
         guard let item else { return }
-        if event == .write, let family = families.vote(for: item) {
-            table.reset((family * ItemKind.perFamily)..<((family + 1) * ItemKind.perFamily), turnover: turnover)
+        if event == .write, case let parent = families.number(of: item), let family = families.vote(for: item) {
+            table.reset(family: family, from: parent, turnover: turnover)
         }
         let end = item.expiry == 0 ? .max : max(UInt64(item.expiry) * 1000, now.unixMilliseconds)
         let kind = ItemKind.make(family: families.number(of: item), item)

@@ -26,6 +26,8 @@ struct WorthTable: Sendable {
     private static let horizon: Float = 8
     /// Losses are rare, so their counts fade this many times more slowly.
     private static let lossMemory: Float = 4
+    /// A new family begins as if so many of its keys had been followed.
+    private static let inheritedCountMax: Float = 16
 
     private let inPlace = InPlace()
     /// A hit that prevents a loss counts as so many.
@@ -74,10 +76,25 @@ struct WorthTable: Sendable {
         }
     }
 
-    /// Starts some kinds anew, and adds them if they are missing.
-    mutating func reset(_ kinds: Range<Int>, turnover: Float) {
-        cells += repeatElement(Cell(), count: max(0, kinds.upperBound - kindCount) * Self.ageCount)
-        for kind in kinds { update(UInt8(kind), fading: .infinity, turnover: turnover) }
+    /// Starts a family's kinds anew, and adds them if they are missing.
+    ///
+    /// - Parameter parent: the family that its keys have belonged to. It inherits a few counts from there. Otherwise its items
+    ///   would seem worthless until their first reads, because the waits are counted sooner.
+    mutating func reset(family: Int, from parent: Int?, turnover: Float) {
+        cells += repeatElement(Cell(), count: max(0, (family + 1) * ItemKind.perFamily - kindCount) * Self.ageCount)
+        for offset in 0..<ItemKind.perFamily {
+            let kind = UInt8(family * ItemKind.perFamily + offset)
+            var fading = Float.infinity
+            if let source = parent.map({ UInt8($0 * ItemKind.perFamily + offset) }) {
+                var weight: Float = 0
+                for age in 0..<Self.ageCount {
+                    let cell = self[source, age]
+                    (self[kind, age], weight) = (cell, weight + cell.hits + cell.ends + cell.waited / turnover)
+                }
+                fading = logf(max(1, weight / Self.inheritedCountMax))
+            }
+            update(kind, fading: fading, turnover: turnover)
+        }
     }
 
     /// Lets the counts of a kind fade by an exponent, and derives its worth at each age.
