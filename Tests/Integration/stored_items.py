@@ -76,6 +76,9 @@ class BatchClient(saved_store.Client):
     def delete(self, keys: Iterable[str]) -> None:
         self._expect((f"md {key}\r\n".encode() for key in keys), b"HD\r\n", b"NF\r\n")
 
+    def read(self, keys: Iterable[str]) -> None:
+        self._expect((f"mg {key}\r\n".encode() for key in keys), b"HD\r\n", b"EN\r\n")
+
     def snapshot(self, keys: Iterable[str]) -> Snapshot:
         """It does not count as a read, so it changes nothing about what is evicted next."""
         found: Snapshot = {}

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import json
 import time
+from collections import Counter
 
-from harness.nodes import Cluster
+import stored_items
+from harness.nodes import Cluster, http_get
+from stored_items import BatchClient
 from test_gateway import Gateways
 from test_users import PASSWORD
 
@@ -72,3 +75,14 @@ class MissReasonsTest(Gateways):
             cluster.wait_settled()
         self.assertEqual({key: self.why(cluster, key) for key in REASONS}, answers)
         self.assertEqual(self.explanation(cluster, "flushed"), named)
+
+    def test_what_a_drain_makes_full_nodes_evict_is_named_as_evicted(self) -> None:
+        cluster = self.cluster(3, memory="16M")
+        node = cluster.node("n1")
+        with BatchClient(node.client) as client:
+            keys = client.store((f"page:{number}", 6000, "T3600") for number in range(3000))
+            cluster.drain("n3")
+            missing = set(keys) - set(stored_items.hits(client.snapshot(keys)))
+        self.assertGreater(len(missing), 100, "two nodes had room for all items")
+        reasons = Counter(json.loads(http_get(node.admin, f"/v1/key?key={key}")[1]).get("reason") for key in missing)
+        self.assertEqual(reasons, {"evicted": len(missing)})

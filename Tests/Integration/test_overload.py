@@ -31,7 +31,7 @@ class OverloadTest(ClusterTest):
         self.generator = Generator(pathlib.Path(self.nodes.henge).parent)
 
     def fill_memory(self, value_bytes: int = 20_000) -> None:
-        """Unused memory of the store would hide as much overhead. Unread values that are larger than these leave first."""
+        """Unused memory of the store would hide as much overhead. Larger unread values than these leave first."""
         cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=Values.of(value_bytes))
         cache.fill(self.nodes.clients(), 1.2)
 

@@ -23,11 +23,15 @@ SESSION_BYTES = 8000
 RESERVED = 'henge_reservation_reserved_bytes{reservation="%s"}'
 
 
-def flood(cluster: Cluster, memories: float, user: str = "") -> None:
-    """Writes new keys at n1, as many as fill the memory of one node so many times."""
+def flood(cluster: Cluster, memories: float, user: str = "", reads: int = 0) -> None:
+    """Writes new keys at n1, as many as fill the memory of one node so many times, and reads each `reads` times."""
     began, count = time.monotonic_ns(), int(memories * MEMORY_BYTES / FLOOD_VALUE_BYTES)
+    keys = [f"page:{began}:{number}" for number in range(count)]
+    step = 500 if reads else count
     with BatchClient(cluster.node("n1").client, user) as client:
-        client.store((f"page:{began}:{number}", FLOOD_VALUE_BYTES, "T3600") for number in range(count))
+        for start in range(0, count, step):
+            batch = client.store((key, FLOOD_VALUE_BYTES, "T3600") for key in keys[start : start + step])
+            client.read(batch * reads)
 
 
 def store_sessions(cluster: Cluster, user: str = "") -> None:
@@ -67,7 +71,7 @@ class ChangeTest(HotRestarts):
         file.write_text(settings)
         cluster.run("reload", via="n1")
         await_in_force(cluster, "sessions", is_wanted=False)
-        flood(cluster, 3.3)
+        flood(cluster, 3.3, reads=3)
         self.assertGreater(lost_sessions(cluster), 0, "the floods were too small to test anything")
 
     @support.long

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import json
 import os
 import pathlib
 import shutil
 import signal
+import subprocess
 from collections.abc import Iterator
 
 from . import chaos_aside, disk
@@ -20,7 +20,7 @@ from .full_cache import Addresses
 from .gateways import Gateway, add_key
 from .memory_watch import MIB, MemoryWatch
 from .network import NetworkCluster
-from .nodes import ClusterError, http_get, size_bytes
+from .nodes import ClusterError, size_bytes
 
 REPLICAS = 1
 # How long a stop, a drain or a recovery may take before the run ends with an error.
@@ -120,11 +120,11 @@ class HengeTarget:
         self._cluster.wait_settled(sorted(self._members), PATIENCE_SECONDS)
 
     def was_evicted(self, key: str) -> bool:
-        """Asks what `henge key` asks, at one member after another, because one may be down or cut off."""
+        """Runs `henge key` at one member after another, because one may be down or cut off."""
         for name in sorted(self._members):
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                status, body = http_get(self._cluster.node(name).admin, f"/v1/key?key={key}", timeout=KEY_SECONDS)
-                if status == 200 and json.loads(body).get("reason") == "evicted":
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                done = self._cluster.run("key", key, "-o", "json", via=name, timeout=KEY_SECONDS)
+                if done.returncode == 0 and json.loads(done.stdout).get("reason") == "evicted":
                     return True
         return False
 

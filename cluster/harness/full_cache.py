@@ -113,7 +113,7 @@ class FullCache:
         self._written += count
 
     def fill_and_age(self, addresses: Addresses) -> None:
-        """Writes 1.5 times what fits, reads everything, writes a fifth more, and reads every `RECENT_EVERY`th key often."""
+        """Writes 1.5 times what fits, reads all, writes a fifth more, and reads every `RECENT_EVERY`th key often."""
         self.fill(addresses, 1.5)
         self._look_up(addresses, range(self._written), promote=True)
         self.fill(addresses, 0.2)
