@@ -23,6 +23,8 @@ struct OrderLinks<Tag> {
     fileprivate var nextInBucket: Pending?
     /// Whether it may change the item, and has not been executed here.
     fileprivate(set) var isWrite = false
+    /// Whether a read that is not plain, such as `me`, lies between `earlierWrite` and this request.
+    fileprivate var followsInspection = false
     /// How many writes up to this request have had to wait for a reply with a value, since the list was empty.
     fileprivate var readWaits: UInt8 = 0
 }
@@ -120,6 +122,8 @@ struct KeyOrder<Tag>: ~Copyable {
         let waits = last.pointee.order.readWaits
         (last.pointee.order.later, request.pointee.order.earlier) = (request, last)
         request.pointee.order.earlierWrite = last.pointee.order.isWrite ? last : last.pointee.order.earlierWrite
+        request.pointee.order.followsInspection =
+            !last.pointee.order.isWrite && (!last.pointee.isPlainRead || last.pointee.order.followsInspection)
         request.pointee.order.readWaits = isWrite && !last.pointee.isNonIdempotent ? min(waits, .max - 1) + 1 : waits
     }
 
@@ -164,7 +168,10 @@ struct KeyOrder<Tag>: ~Copyable {
         guard hasPredecessors, write.pointee.isNonIdempotent, case .forwarded(let peer) = write.pointee.state,
             request.pointee.sendCount < write.pointee.sendCount, write.pointee.sendCount <= Self.sendsMax
         else { return .wait }
-        if request.pointee.isPlainRead { return .behind(write, at: peer) }
+        // An inspection waits for the write's reply, and would report the access of a read that has passed it.
+        if request.pointee.isPlainRead {
+            return request.pointee.order.followsInspection ? .wait : .behind(write, at: peer)
+        }
         // A large write would take the window from the requests that it waits for. And if a replica's response to a delete
         // were lost, the delete could be kept, and remove the acknowledged write behind it.
         let mayFollow =
