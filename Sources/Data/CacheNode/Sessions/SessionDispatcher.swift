@@ -334,6 +334,8 @@ struct SessionDispatcher: ~Copyable {
             let earlier = router.earlierRequests(than: entry, of: .passUnretained(session))
         else { return .free }
         if mayOvertake, earlier.endsWithRead { return .blocked }
+        // It reports or omits an access. Behind a write it could be refused and repeated, and a later read would pass it.
+        if earlier.isObstacle, entry.pointee.isPlainRead, !entry.pointee.mayReadCopy { return .blocked }
         return !earlier.isObstacle ? .free : mayQueue(entry, behind: earlier, router) ? .queued : .blocked
     }
 
