@@ -275,6 +275,8 @@ class LocalAccessTest(Gateways):
         for lap in range(rounds):
             names = (f"flood:{lap}:{number}" for number in range(400))
             flood = "".join(f"ms {name} 1000 q\r\n{value}\r\nmg {name}\r\n" for name in names)
+            # Items that are never read again would not displace the abandoned keys.
+            flood += "".join(f"mg flood:{lap - age}:{number}\r\n" for age in (3, 10, 30, 60) for number in range(400))
             primary.ask(flood + "".join(f"mg {key}\r\n" for key in direct) * 10 + "mn", end="MN")
             read(held)
             time.sleep(0.04)
