@@ -74,7 +74,7 @@ import Testing
         }
         #expect(real[3] > real[0] + 0.04)
         // A store this small has only 1,300 sampled items.
-        #expect(zip(predicted, real).allSatisfy { abs($0 - $1) < 0.02 }, "\(predicted) for \(real)")
+        #expect(zip(predicted, real).allSatisfy { abs($0 - $1) < 0.015 }, "\(predicted) for \(real)")
     }
 
     @Test func `the miniatures share their capacity as the reservations do`() throws {
