@@ -291,7 +291,7 @@ enum FrameSamples {
             (wish.unique, wish.validator) = (Bool.random(using: &random) ? random.next() : nil, random.next())
             (wish.valueBytesMax, wish.reads) = (10, 11)
             (wish.reason, wish.token, wish.omittedBytesMin) = (.refetch, 16, 17)
-            (grant.token, grant.coversWrites) = (16, true)
+            (grant.token, grant.coversWrites, grant.reportMilliseconds) = (16, true, 18)
             (grant.content, grant.endMilliseconds, grant.validator, grant.unique) = (.value, 12, random.next(), 13)
             (grant.flags, grant.expiry, grant.metaFlags, grant.value) = (14, 15, .encodedKey, key)
             return [frame(request.append), frame(lease.append), frame(wish.append), frame(grant.append)]

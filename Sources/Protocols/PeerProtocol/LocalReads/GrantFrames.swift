@@ -87,6 +87,8 @@ package struct GrantFrame {
     package var token: UInt64 = 0
     /// Whether the grant also covers the results of the holder's own writes; see `RequestFrame.keepsGrant`.
     package var coversWrites = false
+    /// The holder renews the grants that it uses at least this often, so that the node does not evict their items as idle.
+    package var reportMilliseconds = UInt16.max
     package var key: UnsafeRawBufferPointer
     package var value = UnsafeRawBufferPointer(start: nil, count: 0)
 
@@ -105,6 +107,7 @@ package struct GrantFrame {
         buffer.append(UInt8(truncatingIfNeeded: key.count))
         buffer.appendInteger(token)
         buffer.append(coversWrites ? 1 : 0)
+        buffer.appendInteger(reportMilliseconds)
         Frame.endFields(start, in: &buffer)
         buffer.append(key)
         buffer.append(value)
@@ -123,6 +126,7 @@ package struct GrantFrame {
         guard !key.isEmpty, key.count <= RequestFrame.keyBytesMax else { throw MalformedBytes() }
         if fields.remaining > 0 {
             (token, coversWrites) = (try fields.integer(), try fields.integer(UInt8.self) != 0)
+            reportMilliseconds = try fields.integer()
         }
         value = try reader.rest()
     }

@@ -59,7 +59,7 @@ extension ShardPlane {
             let terms = features.grant(read, candidate, &core, &turn)
         else { return nil }
         (granted.endMilliseconds, granted.coversWrites) = (terms.until.nanoseconds / 1_000_000, terms.coversWrites)
-        granted.token = request.token
+        (granted.token, granted.reportMilliseconds) = (request.token, UInt16(clamping: core.store.reportMilliseconds))
         frame = granted
         if value != nil { core.store.noteReads(reads, hash: hash) }
         return value

@@ -31,6 +31,8 @@ struct LinkLease {
     private(set) var isAccepted = false
     /// See `LeaseFrame`. It matters only while `isAccepted`.
     private(set) var knowsReasons = false
+    /// That of the node's latest grant; see `GrantFrame`.
+    private(set) var reportMilliseconds = UInt64.max
 
     @inline(__always)
     func isValid(_ context: Context, followsWallClock: Bool) -> Bool {
@@ -47,7 +49,10 @@ struct LinkLease {
     @inline(__always)
     mutating func countRead(isHit: Bool) { if isHit { request.hits &+= 1 } else { request.misses &+= 1 } }
 
-    mutating func noteGrant() { hasGrants = true }
+    /// Renewals travel with the requests for the lease, so more frequent ones would only pile up.
+    mutating func note(_ grant: GrantFrame) {
+        (hasGrants, reportMilliseconds) = (true, max(UInt64(grant.reportMilliseconds), LocalLease.milliseconds))
+    }
 
     /// Whether the lease is half over, and no request is under way.
     @inline(__always)

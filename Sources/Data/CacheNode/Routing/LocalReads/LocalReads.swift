@@ -14,7 +14,8 @@ struct LocalReads: ~Copyable {
 
     /// A key is asked for with the read after this many, if all have found one version.
     private static var readsMin: UInt32 { 2 }
-    /// A grant is renewed, and its reads are reported, after this long; after a second if it has had `busyReads`.
+    /// A grant is renewed, and its reads are reported, after this long; after a second if it has had `busyReads`. A node
+    /// that evicts fast asks for less.
     private static var refreshMilliseconds: UInt64 { 10_000 }
     private static var busyReads: UInt32 { 64 }
     private static var askMilliseconds: UInt64 { 1000 }
@@ -85,7 +86,10 @@ struct LocalReads: ~Copyable {
             return nil
         }
         entry.pointee.readAt = now
-        if entry.pointee.askAt <= now { refresh(entry, key, routes, &turn) }
+        let age = now.advanced(byMilliseconds: Self.askMilliseconds).milliseconds(since: entry.pointee.askAt)
+        if age >= min(Self.askMilliseconds, leases[index].reportMilliseconds) {
+            refresh(entry, key, age: age, at: index, routes, &turn)
+        }
         if leases[index].isDue(now) { renewLeases(peer, routes, &turn) }
         guard
             leases[index].isValid(context, followsWallClock: rules.leasesFollowWallClock) || !rules.localReadsNeedLease
@@ -279,13 +283,20 @@ struct LocalReads: ~Copyable {
         return nil
     }
 
-    /// Handles the read of a state that was granted at least `askMilliseconds` ago.
+    /// Handles the read of a state whose grant may be due for renewal. Its age is in milliseconds.
     @inline(never)
-    private mutating func refresh(_ entry: Entry, _ key: NearKey, _ routes: borrowing RouteTable, _ turn: inout Turn) {
+    private mutating func refresh(
+        _ entry: Entry,
+        _ key: NearKey,
+        age: UInt64,
+        at index: Int,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn
+    ) {
         // With the read that fetched it, this is at least the third of one state.
         if entry.pointee.reads > 0 { entry.pointee.reason = .refetch }
-        let age = turn.now.instant.milliseconds(since: entry.pointee.askAt) + Self.askMilliseconds
-        if entry.pointee.reads >= Self.busyReads || age >= Self.refreshMilliseconds { renew(entry, key, routes, &turn) }
+        let isDue = age >= min(Self.refreshMilliseconds, leases[index].reportMilliseconds)
+        if isDue || entry.pointee.reads >= Self.busyReads { renew(entry, key, routes, &turn) }
     }
 
     /// Renews a grant, and reports its reads.
@@ -375,6 +386,6 @@ struct LocalReads: ~Copyable {
             isMiss: frame.content == .miss,
             coversWrites: frame.coversWrites
         )
-        leases[index].noteGrant()
+        leases[index].note(frame)
     }
 }
