@@ -92,11 +92,13 @@ struct EvictionPolicy: Sendable {
     }
 
     /// Takes note of the reservation's size when it is full, and of what it holds now.
-    mutating func fit(capacityBytes: Int, itemCount: Int, itemBytes: Int) {
+    ///
+    /// - Parameter scale: it follows as many keys as for a reservation of this many times the size.
+    mutating func fit(capacityBytes: Int, itemCount: Int, itemBytes: Int, scale: Int = 1) {
         self.capacityBytes = max(1, capacityBytes)
         if itemCount > 0 { meanBytes = Float(itemBytes / itemCount + StubCounts.slotBytes) }
         families.limit = min(KeyFamilies.countMax, 2 + capacityBytes / Self.bytesPerFamily)
-        sample.fit(itemCount: max(itemCount, capacityBytes / Int(meanBytes)), bytes: capacityBytes)
+        sample.fit(itemCount: max(itemCount, capacityBytes / Int(meanBytes)), bytes: capacityBytes, scale: scale)
     }
 
     // MARK: Decisions

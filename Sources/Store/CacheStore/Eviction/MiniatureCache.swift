@@ -29,7 +29,9 @@ public struct MiniatureCache: Sendable {
     }
 
     /// The least worthy of so many random items is evicted, which is about as selective as the store's price.
-    private static let candidateCount = 10
+    private static let candidateCount = 16
+    /// The store is at least this many times as large. A miniature that followed fewer keys would learn less, and miss more.
+    private static let scale = 8
 
     /// The next `set` evicts what exceeds it.
     public var capacityBytes: Int
@@ -126,7 +128,7 @@ public struct MiniatureCache: Sendable {
     /// A cache that shares its memory evicts before it has reached its capacity.
     private mutating func fit() {
         let bytes = evictions > 0 ? usedBytes : min(capacityBytes, max(2 * usedBytes, 1 << 16))
-        policy.fit(capacityBytes: bytes, itemCount: items.count, itemBytes: usedBytes)
+        policy.fit(capacityBytes: bytes, itemCount: items.count, itemBytes: usedBytes, scale: Self.scale)
     }
 
     private mutating func note(_ event: WaitSample.Event, _ hash: UInt64, leaving item: Item? = nil, _ now: Now) {

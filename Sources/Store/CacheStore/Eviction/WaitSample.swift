@@ -53,8 +53,8 @@ struct WaitSample: Sendable {
     func contains(_ hash: UInt64) -> Bool { Self.rank(hash) < rankLimit }
 
     /// Sizes the table for a number of items, and samples so many keys that it has room for the evicted ones too.
-    mutating func fit(itemCount: Int, bytes: Int) {
-        let fitting = StoreLayout.powerOfTwo(notAbove: min(itemCount, bytes / 1024))
+    mutating func fit(itemCount: Int, bytes: Int, scale: Int = 1) {
+        let fitting = StoreLayout.powerOfTwo(notAbove: min(itemCount, bytes / 1024) * scale)
         let count = min(max(fitting, Self.entryCounts.lowerBound), Self.entryCounts.upperBound)
         if count > entries.count || count * 4 <= entries.count {
             for entry in exchange(&entries, with: Array(repeating: Entry(), count: count)) where entry.rank != 0 {
