@@ -15,6 +15,7 @@ import Testing
     private let silence = Branching.Voters(
         isQuorumHeard: false,
         hasLease: false,
+        isRegistered: true,
         isSavedVoterAwaited: false,
         silent: [node(2)]
     )
@@ -38,6 +39,17 @@ import Testing
         #expect(branching.advance(to: at(1600), view, silence).messages == [report])
         #expect(forkTime(&branching, in: 1700...9000) == 3000)
         #expect(branching.silentVoters == [node(2)])
+    }
+
+    @Test(arguments: [(1000, false, 3000), (2900, false, 3200), (2900, true, 5900)] as [(UInt64, Bool, UInt64)])
+    func `a contact restarts the wait only if it restores service`(time: UInt64, isRegistered: Bool, forksAt: UInt64) {
+        var (branching, contact) = (makeBranching(), silence)
+        (contact.isQuorumHeard, contact.hasLease) = (true, true)
+        _ = branching.advance(to: at(0), view, contact)
+        #expect(forkTime(&branching, in: 100...(time - 100)) == nil)
+        contact.isRegistered = isRegistered
+        #expect(!branching.advance(to: at(time), view, contact).forks)
+        #expect(forkTime(&branching, in: (time + 100)...9000) == forksAt)
     }
 
     @Test func `a node that may not fork never does`() {

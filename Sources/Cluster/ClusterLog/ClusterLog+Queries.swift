@@ -281,11 +281,15 @@ extension ClusterLog {
 
     func heardVoters(_ now: Instant) -> Branching.Voters {
         let leaseMilliseconds = configuration.leases.leaseMilliseconds
+        let silent = applied.voters.all.filter {
+            $0 != id && !contacts.hasHeard($0, withinMilliseconds: leaseMilliseconds, now: now)
+        }
         return Branching.Voters(
             isQuorumHeard: hasQuorum { contacts.hasHeard($0, withinMilliseconds: leaseMilliseconds, now: now) },
             hasLease: lease.grantedUntil > now,
+            isRegistered: isRegistered,
             isSavedVoterAwaited: loggedVoters.contains { $0 != id && savedSlices.awaits($0) },
-            silent: applied.voters.all.filter { $0 != id && !contacts.contains($0) }
+            silent: silent
         )
     }
 

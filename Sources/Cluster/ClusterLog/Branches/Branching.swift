@@ -32,9 +32,11 @@ struct Branching: Sendable {
         /// Whether a quorum has answered within the duration of a lease.
         var isQuorumHeard: Bool
         var hasLease: Bool
+        /// Whether the table has this node's generation.
+        var isRegistered: Bool
         /// Whether a voter that may have saved its store has yet to come back.
         var isSavedVoterAwaited: Bool
-        /// The other voters that this node has no contact with.
+        /// The other voters that have not answered within the duration of a lease.
         var silent: [NodeID]
     }
 
@@ -47,6 +49,8 @@ struct Branching: Sendable {
 
     /// After this long without a quorum, a node joins another branch that has one.
     private static let lonelyMilliseconds: UInt64 = 1000
+    /// A node that has waited for service long enough forks after this much silence. The others report meanwhile.
+    private static let relapseMilliseconds: UInt64 = 300
     /// Another node's report that it has no quorum counts for this long.
     private static let reportMilliseconds: UInt64 = 1000
 
@@ -55,6 +59,8 @@ struct Branching: Sendable {
     var mayBranch = true
     /// When this node last heard a quorum.
     private var quorumHeard: Instant
+    /// When this node could last serve; nil if it could not since its start or pause.
+    private var served: Instant?
     /// When a better candidate to start the branch (more entries, then lower id) last reported having no quorum.
     private var betterHeard = Instant(nanoseconds: 0)
     /// When this node last waited for a voter that may have saved its store.
@@ -94,7 +100,7 @@ struct Branching: Sendable {
     mutating func inquire(_ view: View, now: Instant) {
         guard configuration.branchMilliseconds != nil, view.appliedIndex > 0 else { return }
         ask(view.table.activeGenerations.map(\.node).filter { $0 != view.own.node } + view.unregistered, now)
-        quorumHeard = now
+        (quorumHeard, served) = (now, nil)
     }
 
     private mutating func ask(_ nodes: [NodeID], _ now: Instant) {
@@ -163,23 +169,36 @@ struct Branching: Sendable {
         notePause(milliseconds: now.milliseconds(since: advanced), view, now: now)
         advanced = now
         if voters.hasLease { mayBeReplaced = false }
+        if voters.hasLease, voters.isRegistered { served = now }
         reviewInquiry(view.members, patienceMilliseconds: mayBranch ? branchMilliseconds : Self.lonelyMilliseconds, now)
         if let inquiry, isDue || !mayBranch {
             messages += inquiry.open.map { OutgoingMessage(.inquiry(inquiry.number), to: $0) }
         }
         guard mayBranch else { return (messages, false) }
         if voters.isSavedVoterAwaited { savedVoterAwaited = now }
-        guard now.milliseconds(since: quorumHeard) * 2 >= branchMilliseconds else { return (messages, false) }
+        let due = forkTime(after: branchMilliseconds)
+        guard !voters.isQuorumHeard, due <= now.advanced(byMilliseconds: branchMilliseconds / 2) else {
+            return (messages, false)
+        }
         if isDue {
             let report = ClusterLogContent.lonely(appliedIndex: view.appliedIndex)
             messages += view.members.liveOthers.map { OutgoingMessage(report, to: $0.node) }
         }
         // A fork would void the saved stores of both sides. A voter that is back gets the usual time to answer.
         let forks =
-            now.milliseconds(since: max(quorumHeard, savedVoterAwaited)) >= branchMilliseconds
+            due <= now && now.milliseconds(since: savedVoterAwaited) >= branchMilliseconds
             && now.milliseconds(since: betterHeard) >= Self.reportMilliseconds
         if forks { silentVoters = voters.silent }
         return (messages, forks)
+    }
+
+    /// A contact that is too short to restore service does not restart the wait. A flapping link could otherwise extend it forever.
+    private func forkTime(after milliseconds: UInt64) -> Instant {
+        guard let served, served < quorumHeard else { return quorumHeard.advanced(byMilliseconds: milliseconds) }
+        return max(
+            served.advanced(byMilliseconds: milliseconds),
+            quorumHeard.advanced(byMilliseconds: Self.relapseMilliseconds)
+        )
     }
 
     /// Queries members that are missing from the table. They may be in another branch, such as a forced one.
