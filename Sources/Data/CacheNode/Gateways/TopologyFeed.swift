@@ -8,6 +8,7 @@ package struct TopologyFeed: Sendable {
     /// A request is answered after this long even if nothing has changed, which shows that the node is alive.
     static let heartbeatMilliseconds: UInt64 = 250
 
+    private let inPlace = InPlace()
     /// Empty until the first request.
     private var history = RouteHistory()
     /// Requests for the present version, oldest first; one for each link.

@@ -78,6 +78,8 @@ final class GatewayConnections {
 
     /// Owns the table, and so outlives it.
     private unowned(unsafe) let worker: Worker
+    /// A copy, because each access to the worker's configuration would copy all of that.
+    private let limits: BufferLimits
     private var connections: [UInt32: GatewayConnection] = [:]
     private var dirty: [GatewayConnection] = []
     /// Throttled connections that have room again.
@@ -89,7 +91,7 @@ final class GatewayConnections {
     private var timeoutNoteAt = Instant(nanoseconds: 0)
     private var timeoutLogAt = Instant(nanoseconds: 0)
 
-    init(worker: Worker) { self.worker = worker }
+    init(worker: Worker) { (self.worker, limits) = (worker, worker.shared.configuration.dataPlane.buffers) }
 
     var hasOutput: Bool { !dirty.isEmpty }
 
@@ -164,8 +166,7 @@ final class GatewayConnections {
     }
 
     private func roomBytes(of connection: GatewayConnection) -> Int {
-        let limits = worker.shared.configuration.dataPlane.buffers
-        return GatewayLink.roomBytes(unsentBytes: connection.unsentBytes, totalBytes: backlogBytes, limits)
+        GatewayLink.roomBytes(unsentBytes: connection.unsentBytes, totalBytes: backlogBytes, limits)
     }
 
     fileprivate func take(_ connection: GatewayConnection) {

@@ -159,6 +159,7 @@ struct EvictionPolicy: Sendable {
     }
 
     /// Whether `advance` is due because writes have slowed down.
+    @inline(__always)
     func isOverdue(_ now: Now) -> Bool {
         step.at != 0 && Float(now.unixMilliseconds &- step.at) * Float(Self.stepsPerTurnover) > 4 * turnover
     }
