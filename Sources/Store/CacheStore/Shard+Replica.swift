@@ -106,10 +106,7 @@ extension Shard {
         accesses.take(hash, amongLatest: latest)
     }
 
-    /// How often a holder must report its reads of an item, so that the policy sees it in use: 16 times in a turnover.
-    public var reportMilliseconds: Int {
-        Int((0..<cleaner.policies.count).reduce(Float.infinity) { min($0, cleaner.policies[$1].turnover) }) / 16
-    }
+    public var reportMilliseconds: Int { cleaner.policies.reportMilliseconds }
 
     /// Counts reads that a holder has answered by itself. It changes only the item's frequency, so views stay valid.
     public mutating func noteReads(_ count: Int, hash: UInt64) {

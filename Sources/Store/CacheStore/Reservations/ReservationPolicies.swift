@@ -31,6 +31,9 @@ struct ReservationPolicies: ~Copyable {
         @inline(__always) nonmutating unsafeMutableAddress { policies + reservation }
     }
 
+    /// How often a holder must report its reads of an item, so that the policy sees it in use: 16 times in a turnover.
+    var reportMilliseconds: Int { Int((0..<count).reduce(Float.infinity) { min($0, policies[$1].turnover) }) / 16 }
+
     /// - Parameter numbers: for each reservation of a new map, its number until now. It keeps its policy.
     mutating func divide(continuing numbers: [Int?]) {
         let new = UnsafeMutablePointer<EvictionPolicy>.allocate(capacity: numbers.count)
