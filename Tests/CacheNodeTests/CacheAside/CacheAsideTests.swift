@@ -311,6 +311,20 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(!rig.misses.statistics(now: rig.front.now.instant).isOverflowing)
     }
 
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `a repeated refill is in doubt if an older miss may have been dropped`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0), missesMax: 64)
+        let (shared, bulk) = (rig.client(), rig.client(address: 2))
+        rig.ask(shared, get)
+        rig.ask(bulk, delete)
+        rig.ask(bulk, "get " + (2..<500).map { "u:\($0)" }.joined(separator: " ") + "\r\n")
+        rig.ask(shared, get)
+        rig.set(shared, "old")
+        rig.set(rig.client(), "old")
+        rig.pass(2000)
+        #expect(rig.value() == nil)
+    }
+
     @Test func `a miss by timeout has no bound, and a refill that has timed out may be repeated`() {
         let rig = CacheAsideRig(.gateway)
         let reader = rig.client()

@@ -176,14 +176,15 @@ struct RefillMatcher: ~Copyable {
                 return (.refill, nil)
             }
             let earlier = id.map { table.refills[$0] } ?? .none
+            let isInDoubt = doubts && table.isInDoubt(group, tenant: tenant)
             if case .found(let refill) = earlier, refill.connection != connection {
                 isRepeated = true
                 guard let open = match else {
-                    return (.refill, MissTable.Match(bound: refill.bound, oldestBound: refill.bound, isOwn: false))
+                    let repeated = MissTable.Match(bound: refill.bound, oldestBound: refill.bound, isOwn: false)
+                    return (isInDoubt ? .refillInDoubt : .refill, repeated)
                 }
                 match = table.match(repeating: refill, or: open, group, tenant: tenant)
             }
-            let isInDoubt = table.isInDoubt(group, tenant: tenant)
             // Another connection's miss proves nothing if this one's own may be gone, and was older.
             if match?.isOwn != true, doubts {
                 if table.expiredAt > sentAt { return (.refill, nil) }
@@ -194,7 +195,7 @@ struct RefillMatcher: ~Copyable {
             guard let match else { return (.none, nil) }
             if closesNow { table.close(group, connection: connection, bound: match.bound, mayBeUpdate: isSet) }
             if isSet, !match.isOwn { return (.refillByAddress, match) }
-            return (isInDoubt && doubts ? .refillInDoubt : .refill, match)
+            return (isInDoubt ? .refillInDoubt : .refill, match)
         }
         let (role, match) = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: preparedAt) {
             let (role, match) = classify(&$0)
