@@ -314,6 +314,22 @@ import Testing
         #expect(worker.plane.counters.ambiguous == 0)
     }
 
+    @Test func `the age of a meta get that began at this node's shard includes a pause of the clock`() throws {
+        let worker = worker()
+        worker.publish(slice, TestWorker.own)
+        let client = TestClient(worker)
+        client.send("mg far v N60\r\n")
+        worker.publish(slice, away)
+        worker.pass(2)
+        let first = try #require(try worker.takeForwarded().first)
+        worker.turn.context.pausedMilliseconds += 2000
+        worker.disconnect(2)
+        worker.connect(2)
+        let second = try #require(try worker.takeForwarded().first)
+        #expect(second.requestID == first.requestID && (2000..<2100).contains(second.ageMilliseconds))
+        #expect(client.take() == "")
+    }
+
     @Test(arguments: [
         ("set far 0 0 1\r\nx\r\n", ReplyStatus.stored, "STORED\r\n"), ("delete far\r\n", .deleted, "DELETED\r\n"),
         ("touch far 5\r\n", .touched, "TOUCHED\r\n"), ("get far\r\n", .miss, "END\r\n"),

@@ -230,6 +230,12 @@ struct PendingRequest<Tag> {
         bytes.storeBytes(of: replicaTag.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
     }
 
+    /// For a request that got its request id before it left the call stack. Its age must include a later pause of the clock.
+    @inline(__always)
+    mutating func noteSigned(_ context: Context) {
+        signedAt = since.nanoseconds / 1_000_000 &+ context.pausedMilliseconds
+    }
+
     /// Gives the frame a request id unless it has one, and its age if it may have been executed.
     @inline(__always)
     mutating func sign(with newID: @autoclosure () -> UInt64, _ context: Context) {
@@ -238,10 +244,6 @@ struct PendingRequest<Tag> {
             signedAt = context.steadyMilliseconds
         }
         guard mayBeDone else { return }
-        if signedAt == 0 {
-            // It got its request id before it left the call stack.
-            signedAt = since.nanoseconds / 1_000_000 + context.pausedMilliseconds
-        }
         let age = UInt32(clamping: context.steadyMilliseconds - min(signedAt, context.steadyMilliseconds) + 1)
         bytes.storeBytes(of: age.littleEndian, toByteOffset: RequestFrame.ageOffset, as: UInt32.self)
     }

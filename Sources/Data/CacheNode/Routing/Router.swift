@@ -182,7 +182,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        let (id, request) = add(entry, caller, &delegate, turn.now.instant)
+        let (id, request) = add(entry, caller, &delegate, turn.context)
         guard request.pointee.row == nil else { return }
         let (slice, primary) = (request.pointee.slice, coordinator.routes.primary(of: request.pointee.slice))
         if coordinator.routes.role(in: slice) == .replica { reportReads(of: entry.pointee.hash, to: primary, &turn) }
@@ -215,9 +215,12 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ caller: Delegate.Caller,
         isExecuted: Bool = false,
         _ delegate: inout Delegate,
-        _ now: Instant
+        _ context: Context
     ) -> (id: UInt64, request: Pending) {
-        coordinator.requests.add(entry, caller, isExecuted: isExecuted, coordinator.routes, &delegate, now)
+        let now = context.now.instant
+        let added = coordinator.requests.add(entry, caller, isExecuted: isExecuted, coordinator.routes, &delegate, now)
+        if entry.pointee.frame.requestID != 0 { added.request.pointee.noteSigned(context) }
+        return added
     }
 
     /// A plain read of a slice that this node has: the answer goes from the item to the delegate.
@@ -298,7 +301,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             delegate.answer(ReplyView(head), entry, of: caller)
         case .awaitsReplicas:
             shards.unlock(index)
-            let added = add(entry, caller, isExecuted: true, &delegate, turn.now.instant).id
+            let added = add(entry, caller, isExecuted: true, &delegate, turn.context).id
             precondition(added == id, "request \(added) was executed as \(id)")
         case .missed, .later, .awaitsItem, .awaitsHolders, .elsewhere:
             shards.unlock(index)
@@ -315,7 +318,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        let (id, request) = add(entry, caller, &delegate, turn.now.instant)
+        let (id, request) = add(entry, caller, &delegate, turn.context)
         coordinator.follow(execution, id, request, hash: entry.pointee.hash, &delegate, &turn)
     }
 
@@ -334,7 +337,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ turn: inout Turn
     ) {
-        let (id, request) = add(entry, caller, &delegate, turn.now.instant)
+        let (id, request) = add(entry, caller, &delegate, turn.context)
         coordinator.forward(id, request, to: peer, &delegate, &turn)
     }
 
@@ -529,7 +532,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ now: Instant
     ) {
-        let (id, request) = add(entry, caller, &delegate, now)
+        let (id, request) = coordinator.requests.add(
+            entry,
+            caller,
+            isExecuted: false,
+            coordinator.routes,
+            &delegate,
+            now
+        )
         coordinator.requests.deferValue(id, request, valueBytes: valueBytes, &delegate, now)
     }
 

@@ -30,6 +30,7 @@ extension World {
 
     /// Checks the reply to a racing client.
     func judge(race: Int, _ answer: Answer, _ command: Command, at process: Process?) {
+        log("w\(race) at \(process?.node.name ?? "no node") since \(History.milliseconds(command.invoked)): \(answer)")
         guard case .meta(let flags, _) = answer else {
             races[race, default: Race()].isUnclear = true
             return
