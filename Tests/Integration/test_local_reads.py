@@ -88,6 +88,16 @@ class LocalReadsTest(Gateways):
             self.assertEqual(direct.set("session", str(number)), "STORED")
         self.assertLessEqual(total(cluster, "henge_local_revocations_total"), 1)
 
+    def test_keys_that_are_written_after_few_reads_stop_being_held_from_their_first(self) -> None:
+        cluster = self.cluster(1)
+        gateway = self.gateway(cluster, "--local-reads", "--workers", 1)
+        talk, direct = self.talk(gateway.client), self.talk(cluster.nodes[0].client)
+        self.hold(gateway, "warm", None)
+        for number in range(600):
+            key = f"row:{number}"
+            self.assertEqual((talk.get(key), talk.get(key), direct.set(key, "v")), (None, None, "STORED"))
+        self.assertLess(total(cluster, "henge_local_revocations_total"), 300)
+
     def test_top_counts_local_reads_and_shows_their_share(self) -> None:
         cluster = self.cluster(1)
         gateway = self.gateway(cluster, "--local-reads")

@@ -19,7 +19,7 @@ struct FirstReadBudget {
     /// Such a grant has answered its first read.
     mutating func noteUse() { credit = min(credit + Self.roundTripCost, Self.creditMax) }
 
-    /// A state was revoked that no read has used.
+    /// Such a grant was revoked before its first renewal, or the result of a write before its first read.
     mutating func noteWaste(hasDelayedWrite: Bool) {
         credit = max(credit - (hasDelayedWrite ? 2 * Self.roundTripCost : 4 * Self.requestCost), -Self.creditMax)
     }

@@ -24,6 +24,12 @@ struct HeldKeys: ~Copyable {
         var isUnreadWrite = false
     }
 
+    /// Whether a first read's grant has answered a read.
+    enum Trial {
+        case unused
+        case used
+    }
+
     struct Entry {
         fileprivate(set) var hash: UInt64 = 0
         /// The CAS unique that the last reads have found; 0 for a miss.
@@ -43,13 +49,13 @@ struct HeldKeys: ~Copyable {
         var refusals: UInt8 = 0
         /// Why a read asks for the key once it has no grant: `firstRead`, `stable` or `refetch`.
         var reason = GrantRequest.Reason.firstRead
-        /// Whether it was asked for with a first read, and has not been read locally since.
-        var isTrial = false
+        /// Nil unless it was asked for with a first read, and has not been renewed since.
+        var trial: Trial?
         var grant: Grant?
 
         /// Ends the grant because the key changes.
         mutating func revoke(now: Instant) {
-            (grant, writeID, reads, askAt, isTrial) = (nil, 0, 0, now, false)
+            (grant, writeID, reads, askAt, trial) = (nil, 0, 0, now, nil)
         }
 
         /// Ends a grant that has run out without a change of the key.
@@ -107,7 +113,7 @@ struct HeldKeys: ~Copyable {
         var (victim, least) = (UnsafeMutablePointer<Entry>?.none, (UInt32.max, Instant.distantFuture))
         for way in 0..<Self.ways {
             let isIdle = set[way].hash == 0 || now.milliseconds(since: set[way].readAt) >= Self.idleMilliseconds
-            guard isIdle || set[way].grant == nil || set[way].isTrial else { continue }
+            guard isIdle || set[way].grant == nil || set[way].trial == .unused else { continue }
             let rank = (isIdle ? 0 : min(set[way].reads, 2), set[way].readAt)
             if rank < least { (victim, least) = (set + way, rank) }
         }

@@ -105,7 +105,7 @@ struct LocalReads: ~Copyable {
             return nil
         }
         guard item.value.count <= valueBytesMax else { return nil }
-        if entry.pointee.isTrial || grant.isUnreadWrite { noteFirstUse(entry, key, routes, &turn) }
+        if entry.pointee.trial == .unused || grant.isUnreadWrite { noteFirstUse(entry, key, routes, &turn) }
         if frame.verb == .metaGet, grant.isOwnWrite, grant.expiry != 0 { return nil }
         entry.pointee.reads &+= 1
         leases[index].countRead(isHit: !grant.isMiss)
@@ -158,7 +158,10 @@ struct LocalReads: ~Copyable {
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) {
-        if exchange(&entry.pointee.isTrial, with: false) { budgets[Int(entry.pointee.budget)].noteUse() }
+        if entry.pointee.trial == .unused {
+            entry.pointee.trial = .used
+            budgets[Int(entry.pointee.budget)].noteUse()
+        }
         guard entry.pointee.grant?.isUnreadWrite == true else { return }
         // The node has to learn that the item was read, and its answer has the exact expiry.
         entry.pointee.grant?.isUnreadWrite = false
@@ -263,7 +266,7 @@ struct LocalReads: ~Copyable {
         let pause = min(max(afterMilliseconds, 2), Self.askMilliseconds) &<< UInt64(entry.pointee.refusals)
         entry.pointee.askAt = now.advanced(byMilliseconds: pause)
         entry.pointee.refusals = min(entry.pointee.refusals + 1, 6)
-        (entry.pointee.reason, entry.pointee.isTrial) = (.stable, reason == .firstRead)
+        (entry.pointee.reason, entry.pointee.trial) = (.stable, reason == .firstRead ? .unused : nil)
     }
 
     /// Nil if a read of this key, which has no grant, is not to ask for one.
@@ -307,7 +310,7 @@ struct LocalReads: ~Copyable {
         var request = makeRequest(.renewal, for: key, turn.now)
         (request.unique, request.reads) = (entry.pointee.unique, entry.pointee.reads)
         renewals.add(request, for: peer, &turn)
-        entry.pointee.reads = 0
+        (entry.pointee.reads, entry.pointee.trial) = (0, entry.pointee.trial == .unused ? .unused : nil)
         entry.pointee.askAt = turn.now.instant.advanced(byMilliseconds: Self.askMilliseconds)
     }
 
@@ -352,7 +355,7 @@ struct LocalReads: ~Copyable {
         for hash in frame.revoked {
             guard let entry = keys.find(hash), let grant = entry.pointee.grant, grant.peer == peer else { continue }
             // A revocation that comes with a lease has found none to wait for.
-            if entry.pointee.isTrial || grant.isUnreadWrite {
+            if entry.pointee.trial != nil || grant.isUnreadWrite {
                 budgets[Int(entry.pointee.budget)].noteWaste(hasDelayedWrite: frame.token == 0)
             }
             entry.pointee.revoke(now: turn.now.instant)
