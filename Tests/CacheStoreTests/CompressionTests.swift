@@ -341,10 +341,12 @@ enum Catalogue {
         #expect(store.statistics.evictions == evictions && store.faults() == [])
     }
 
-    @Test func `under skewed reads most large values are compressed, and most hits find a plain one`() {
+    /// Unread values stay plain, and take about half of the memory.
+    @Test(arguments: 1...6 as ClosedRange<UInt64>)
+    func `under skewed reads most large values that were read are compressed, and most hits are plain`(seed: UInt64) {
         let (store, bytes, keys) = (store(.whenFull), 30_000, 4000.0)
-        var random = Xoshiro256(seed: 1)
-        var (plainHits, hits, before) = (0, 0, store.statistics)
+        var random = Xoshiro256(seed: seed)
+        var (plainHits, hits, before, wereRead) = (0, 0, store.statistics, Set<Int>())
         for step in 0..<20_000 {
             if step == 10_000 { (plainHits, hits, before) = (0, 0, store.statistics) }
             if step % 50 == 0 { store.tick() }
@@ -355,14 +357,18 @@ enum Catalogue {
                 refill.value = Catalogue.value(number, bytes: bytes)
                 let hash = refill.key.withUnsafeBytes(Self.hash)
                 _ = apply(refill, to: &store.shards[0], hash: hash, version: store.nextVersion(), now: store.now)
+                wereRead.remove(number)
                 continue
             }
             hits += 1
+            wereRead.insert(number)
             if stored(number, in: store)?.value.isCompressed == false { plainHits += 1 }
         }
         let (after, chunks) = (store.statistics, store.pool.layout.chunkCount(valueBytes: bytes))
         let compressed = Int(after.compression.compressed - before.compression.compressed) / chunks
-        #expect(plainHits * 10 > hits * 6 && after.compression.items * 2 > after.items && store.faults() == [])
+        let forms = wereRead.compactMap { stored($0, in: store)?.value.isCompressed }
+        #expect(plainHits * 10 > hits * 6 && store.faults() == [])
+        #expect(forms.count { $0 } * 2 > forms.count, "\(forms.count { $0 }) of \(forms.count)")
         #expect(compressed * 2 < 10_000 - hits, "most refills leave unread, and are never compressed")
     }
 }
