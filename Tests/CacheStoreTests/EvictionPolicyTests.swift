@@ -5,6 +5,7 @@ import Testing
 
 @Suite struct EvictionPolicyTests {
     private static let start: UInt64 = 1_800_000_000_000
+    private let end = at(start + 60_000)
 
     private func item(
         prefix: UInt32 = 0,
@@ -46,8 +47,8 @@ import Testing
 
     @Test func `a token gains worth while it waits, and has hardly any after its read`() {
         var policy = trained { $0.note(.hit, KeyHash.mix($1), leaving: item(frequency: 1, isFetched: true), now: $2) }
-        let worths = [100, 3000].map { policy.worth(of: item(idle: $0)) }
-        let read = policy.worth(of: item(frequency: 1, isFetched: true, idle: 100))
+        let worths = [100, 3000].map { policy.worth(of: item(idle: $0), now: end) }
+        let read = policy.worth(of: item(frequency: 1, isFetched: true, idle: 100), now: end)
         #expect(worths[1] > worths[0] + 0.5 && read < worths[0] - 2, "\(worths) and \(read)")
         #expect(abs(policy.turnover - 10_000) < 500)
     }
@@ -59,7 +60,8 @@ import Testing
         }
         let (usual, large) = (item(idle: 3000), item(bytes: 16_000, idle: 3000))
         let worths = [
-            lost.worth(of: usual), lost.worth(of: large), refilled.worth(of: usual), refilled.worth(of: large),
+            lost.worth(of: usual, now: end), lost.worth(of: large, now: end), refilled.worth(of: usual, now: end),
+            refilled.worth(of: large, now: end),
         ]
         #expect(worths[0] > worths[2] + 2.5 && worths[1] > worths[0] - 0.5 && worths[3] < worths[2] - 3, "\(worths)")
     }
@@ -69,15 +71,15 @@ import Testing
         var policy = trained(prefix: prefix) { policy, number, now in
             if number % 2 == 0 { policy.note(.hit, KeyHash.mix(number), now: now) }
         }
-        let worths = [1, 2].map { policy.worth(of: item(prefix: $0, idle: 3000)) }
+        let worths = [1, 2].map { policy.worth(of: item(prefix: $0, idle: 3000), now: end) }
         #expect(worths[0] > worths[1] + 4, "\(worths)")
     }
 
     @Test func `before anything is known, an item is worth more if it is younger, smaller or read more often`() {
         var policy = EvictionPolicy()
-        let ages = [0, 50, 1000, 3_600_000, 1 << 29].map { policy.worth(of: item(idle: $0)) }
-        let frequencies = (1...3).map { policy.worth(of: item(frequency: $0, isFetched: true)) }
-        let sizes = [50, 500].map { policy.worth(of: item(bytes: $0)) }
+        let ages = [0, 50, 1000, 3_600_000, 1 << 29].map { policy.worth(of: item(idle: $0), now: end) }
+        let frequencies = (1...3).map { policy.worth(of: item(frequency: $0, isFetched: true), now: end) }
+        let sizes = [50, 500].map { policy.worth(of: item(bytes: $0), now: end) }
         for rising in [ages.reversed(), frequencies, sizes.reversed()] {
             #expect(zip(rising, rising.dropFirst()).allSatisfy(<), "\(rising)")
         }

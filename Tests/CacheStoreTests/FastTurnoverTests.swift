@@ -42,7 +42,12 @@ import Testing
         /// Returns the number of keys that it has written.
         func refill(_ numbers: [Int]) -> Int {
             let missed = Set(missing(numbers)).sorted()
-            for number in missed {
+            write(missed)
+            return missed.count
+        }
+
+        func write(_ numbers: [Int]) {
+            for number in numbers {
                 withKey(number) { hash, key in
                     value.withUnsafeBytes {
                         let expiry = number < 0 ? store.now.unixSeconds + 86_400 : 0
@@ -51,9 +56,12 @@ import Testing
                     }
                 }
             }
-            store.time += UInt64(missed.count / 50)
+            store.time += UInt64(numbers.count / 50)
             store.tick()
-            return missed.count
+        }
+
+        func pause(milliseconds: Int) {
+            for _ in 0..<(milliseconds / 10) { store.tick() }
         }
     }
 
@@ -84,5 +92,21 @@ import Testing
             }
         }
         #expect(lost * 50 < asked, "\(lost) of \(asked)")
+    }
+
+    /// The flood is read again but never refilled, so it is worth much. After a pause, the keys in use seem abandoned.
+    @Test(.slow, arguments: 1...3 as ClosedRange<UInt64>, [0, 700, 5000])
+    func `keys in use survive a flood, also after a pause of all clients`(seed: UInt64, pause: Int) {
+        let rig = Rig(seed: seed)
+        let (used, abandoned) = ((0..<20).map { Int(seed) << 8 + $0 }, (20..<40).map { Int(seed) << 8 + $0 })
+        func flood(_ lap: Int) -> [Int] { (0..<200).map { -(1 << 24 + 200 * lap + $0) } }
+        for _ in 0..<4 { _ = rig.refill(used + abandoned) }
+        for lap in 0..<300 {
+            rig.pause(milliseconds: lap % 23 == 22 ? 40 + pause : 40)
+            rig.write(flood(lap))
+            _ = rig.missing([0, 3, 10, 30, 60].flatMap { flood(lap - $0) })
+            _ = rig.missing(used + used + used)
+        }
+        #expect(rig.missing(used) == [] && rig.missing(abandoned) == abandoned)
     }
 }

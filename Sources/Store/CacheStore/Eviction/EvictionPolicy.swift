@@ -107,16 +107,27 @@ struct EvictionPolicy: Sendable {
     ///
     /// It changes nothing, but the compiler would copy the policy to call a nonmutating method through a pointer.
     @inline(__always)
-    mutating func worth(of item: ItemTraits) -> Float {
+    mutating func worth(of item: ItemTraits, now: Now) -> Float {
         let (kind, idle) = (ItemKind.make(family: families.number(of: item), item), Float(item.idleMilliseconds))
         let worth = table.worth(of: kind, milliseconds: idle, bytes: Float(item.bytes), meanBytes: meanBytes)
-        return worth - WorthTable.position(idle) / 256 + (item.version > marks.versions[0] ? Self.protection : 0)
+        return worth - WorthTable.position(idle) / 256 + (isProtected(item, now) ? Self.protection : 0)
+    }
+
+    /// Whether an item was written in the last tenth of a turnover, or is often read and was used in it.
+    ///
+    /// The tenth is counted in bytes. By the clock, the items in use would seem abandoned after a pause of all clients.
+    @inline(__always)
+    private func isProtected(_ item: ItemTraits, _ now: Now) -> Bool {
+        if item.version > marks.versions[0] { return true }
+        guard item.frequency == Slot.frequencyMax, item.isFetched else { return false }
+        return now.unixMilliseconds > marks.versions[0] >> 16 &+ RecentUses.least(item.idleMilliseconds)
     }
 
     /// The same for a stored item.
     @inline(__always)
-    mutating func worth(of head: Record, slot: UInt64, idleMilliseconds: UInt64) -> Float {
-        worth(of: ItemTraits(head, slot: slot, idleMilliseconds: idleMilliseconds, needsPrefix: families.hasPrefixes))
+    mutating func worth(of head: Record, slot: UInt64, idleMilliseconds: UInt64, now: Now) -> Float {
+        let item = ItemTraits(head, slot: slot, idleMilliseconds: idleMilliseconds, needsPrefix: families.hasPrefixes)
+        return worth(of: item, now: now)
     }
 
     /// Whether an item's use is its first in an epoch of about a tenth of a turnover. The hash staggers the epochs.

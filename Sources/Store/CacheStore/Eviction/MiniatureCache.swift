@@ -104,7 +104,7 @@ public struct MiniatureCache: Sendable {
         var least: (item: Item, worth: Float)?
         for _ in 0..<Self.candidateCount {
             guard let item = items.randomElement(using: &random) else { return }
-            let worth = item.isExpired(now) ? -.infinity : policy.worth(of: item.traits(now))
+            let worth = item.isExpired(now) ? -.infinity : policy.worth(of: item.traits(now), now: now)
             if worth < least?.worth ?? .infinity { least = (item, worth) }
         }
         guard let item = least?.item else { return }

@@ -33,6 +33,12 @@ struct RecentUses: ~Copyable {
         entry(of: head).pointee = UInt16(truncatingIfNeeded: time)
     }
 
+    /// The least that a result of `idleMilliseconds` can stand for. An earlier use is assumed in the middle of its second.
+    @inline(__always)
+    static func least(_ idleMilliseconds: UInt64) -> UInt64 {
+        idleMilliseconds < UInt64(secondsMax) * 1000 + 500 ? idleMilliseconds : idleMilliseconds &- 500
+    }
+
     /// The time since an item's last use or write.
     @inline(__always)
     func idleMilliseconds(of head: Record, now: Now) -> UInt64 {

@@ -50,7 +50,8 @@ struct ReservationPolicies: ~Copyable {
     @inline(__always)
     func worth(of head: Record, slot: UInt64, in number: Int, keptBytesBelow: Int = 0, now: Now) -> Float {
         let isKept = !head.isChunked && head.valueBytes < keptBytesBelow
-        return policies[number].worth(of: head, slot: slot, idleMilliseconds: uses.idleMilliseconds(of: head, now: now))
+        let idle = uses.idleMilliseconds(of: head, now: now)
+        return policies[number].worth(of: head, slot: slot, idleMilliseconds: idle, now: now)
             + (isKept ? 2 * EvictionPolicy.protection : 0)
     }
 
