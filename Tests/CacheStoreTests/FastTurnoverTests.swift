@@ -12,11 +12,19 @@ import Testing
 
         private let store = TestStore(StoreConfiguration(memoryBytes: 8 << 20), shards: 1)
         private let value = [UInt8](repeating: 1, count: 1000)
+        private let speed: Double
         private var random: Xoshiro256
+        /// The fraction of a millisecond that the store's clock lags.
+        private var lag = 0.0
 
-        init(seed: UInt64) {
-            random = Xoshiro256(seed: seed)
+        init(seed: UInt64, speed: Double = 1) {
+            (random, self.speed) = (Xoshiro256(seed: seed), speed)
             store.time += 270 * seed
+        }
+
+        private func pass(milliseconds: Int) {
+            let (whole, fraction) = modf(lag + Double(milliseconds) / speed)
+            (store.time, lag) = (store.time + UInt64(whole), fraction)
         }
 
         /// Zipf's distribution, for an exponent below 1.
@@ -31,9 +39,9 @@ import Testing
             return withUnsafeBytes(of: hash) { body(hash, $0) }
         }
 
-        /// Reads 150 keys in a millisecond.
+        /// Reads 150 keys in a millisecond, at speed 1.
         func missing(_ numbers: [Int]) -> [Int] {
-            store.time += UInt64(numbers.count / 150)
+            pass(milliseconds: numbers.count / 150)
             return numbers.filter { number in
                 withKey(number) { store.shards[0].find(hash: $0, key: $1, now: store.now) == nil }
             }
@@ -56,7 +64,9 @@ import Testing
                     }
                 }
             }
-            store.time += UInt64(numbers.count / 50)
+            pass(milliseconds: 10 + numbers.count / 50)
+            // A tick advances the clock by itself.
+            store.time -= 10
             store.tick()
         }
 
@@ -65,9 +75,9 @@ import Testing
         }
     }
 
-    @Test(.slow, arguments: 1...3 as ClosedRange<UInt64>)
-    func `the hot items of earlier releases make room`(seed: UInt64) {
-        let rig = Rig(seed: seed)
+    @Test(.slow, arguments: 1...3 as ClosedRange<UInt64>, [1.0, 12])
+    func `the hot items of earlier releases make room`(seed: UInt64, speed: Double) {
+        let rig = Rig(seed: seed, speed: speed)
         let misses = (1...4).map { release in
             (0..<80).reduce(0) { sum, _ in
                 sum + rig.refill(rig.draw(500, among: Rig.capacity * 3 / 4, exponent: 0.7).map { release << 24 + $0 })

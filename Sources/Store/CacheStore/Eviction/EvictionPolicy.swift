@@ -62,7 +62,7 @@ struct EvictionPolicy: Sendable {
     /// Counts fade to 1/e in so many turnovers.
     private static let memoryTurnovers: Float = 2
     private static let turnoverLimits: ClosedRange<Float> = 16...604_800_000
-    /// The table of a family takes a 50th of this.
+    /// The table of a family takes a 45th of this.
     private static let bytesPerFamily = 512 << 10
     /// Four marks of this distance span at least a tenth of a turnover.
     private static let marksPerTurnover = 30

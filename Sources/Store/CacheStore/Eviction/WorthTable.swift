@@ -20,8 +20,8 @@ struct WorthTable: Sendable {
     }
 
     /// Each doubling of the age has two buckets. The last one begins at 12 days.
-    private static let ageCount = 47
-    private static let unitMilliseconds: Float = 128
+    private static let ageCount = 51
+    private static let unitMilliseconds: Float = 32
     /// Beyond so many turnovers, the worth halves with each bucket.
     private static let horizon: Float = 8
     /// Losses are rare, so their counts fade this many times more slowly.
