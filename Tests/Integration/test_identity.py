@@ -303,15 +303,21 @@ class SecondClusterTest(RecipeTest, NetworkTest):
     def test_the_younger_of_two_clusters_joins_the_older_and_only_slices_that_it_wrote_are_emptied(self) -> None:
         cluster = self.cluster(6, start=False)
         older, younger = cluster.nodes[:3], cluster.nodes[3:]
-        recipes.set_seeds(older, older)
-        recipes.set_seeds(younger, [*younger, older[0]])
+        recipes.set_seeds(cluster.nodes, cluster.nodes)
         sides = [[node.name for node in side] for side in (older, younger)]
         cluster.network.split(*sides)
-        self.start_settled(cluster, *older)
+
+        def form(side: list[nodes.Node], names: list[str]) -> None:
+            self.start(cluster, *side)
+            self.assert_not_ready(side, 3)
+            done = cluster.run("form", "--yes", via=names[0])
+            self.assertEqual(done.returncode, 0, done.stderr)
+            cluster.wait_ready(names)
+            cluster.wait_settled(names)
+
+        form(older, sides[0])
         self.write(older[0], "older")
-        self.start(cluster, *younger)
-        cluster.wait_ready(sides[1])
-        cluster.wait_settled(sides[1])
+        form(younger, sides[1])
         overwritten, deleted, added = KEYS[:20], KEYS[20:40], [f"added:{index}" for index in range(20)]
         self.write(younger[0], "younger", overwritten + added)
         self.delete(younger[0], deleted)

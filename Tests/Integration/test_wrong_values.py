@@ -54,7 +54,9 @@ class WrongValueTest(support.ClusterTest):
     def test_evicted_items_do_not_return_with_a_stopped_node_whose_peer_has_restarted(self) -> None:
         cluster = self.cluster(memory="16M", workers=1, arguments=["--save-on-stop", "--fill-delay", "10m", *PLAIN])
         talk = self.talk(cluster, "n1")
-        old, new = [f"old:{number}" for number in range(3_000)], [f"new:{number}" for number in range(15_000)]
+        # Among keys with one prefix, the older are evicted first.
+        keys = [f"item:{number}" for number in range(18_000)]
+        old, new = keys[:3_000], keys[3_000:]
         self.replies(talk, "ms {} 2000\r\n" + "x" * 2000, old)
         cluster.stop("n3")
         self.replies(talk, "ms {} 2000\r\n" + "x" * 2000, new)
