@@ -28,6 +28,12 @@ import Testing
         )
     }
 
+    /// One run in eight has a shard that uses up its free segments while it cleans, usually after a restart.
+    @Test(.slow, arguments: 101...124 as ClosedRange<UInt64>)
+    func `an item that the cleaner cannot move goes to the disk`(seed: UInt64) throws {
+        try run(.roomy(seed: seed, shards: 1 << Int(seed % 3)), reaching: [])
+    }
+
     @Test(.slow, arguments: [(11, 1), (12, 2), (13, 4)] as [(UInt64, Int)])
     func `on a full and faulty disk a hit is right and a miss is a reported eviction`(seed: UInt64, shards: Int) throws
     {

@@ -77,7 +77,7 @@ struct Cleaner: ~Copyable {
     private var survey = DemotionSurvey()
     private var victimCount = 0
     private let evenShare: Int
-    /// `reserve`, or less in a tiny shard.
+    /// `reserve`, or less in a tiny shard without a disk.
     private let reserveCount: Int
     private var victim: Victim?
     /// Records that were looked at since the start, fillers included.
@@ -98,7 +98,7 @@ struct Cleaner: ~Copyable {
         let missCount = StoreLayout.powerOfTwo(notAbove: shardBytes / 512)
         misses = pool.disk == nil ? RecentMisses(count: min(missCount, Self.recentMissesMax)) : nil
         evenShare = pool.evenShare
-        reserveCount = pool.evenShare < 32 ? 1 : Self.reserve
+        reserveCount = pool.evenShare < 32 && pool.disk == nil ? 1 : Self.reserve
     }
 
     var isCleaning: Bool { victim != nil }
@@ -384,9 +384,8 @@ struct Cleaner: ~Copyable {
     }
 
     private mutating func begin(_ next: Victim, _ items: inout ItemTable, _ now: Now) {
-        if next.purpose == .evict, items.disk != nil {
-            items.open.prepareStubs(items.layout.segmentBytes / 4, &items.segments, now: now)
-        }
+        // Moving items may take the last free segment. Those that find no room then go to the disk, and need stubs.
+        if items.disk != nil { items.open.prepareStubs(&items.segments, now: now) }
         victim = next
         items.segments.rows[Int(next.segment)].hasCursor = true
         if items.segments.rows[Int(next.segment)].isOpen { items.open.close(next.segment, &items.segments) }

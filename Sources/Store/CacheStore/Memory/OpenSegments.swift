@@ -161,16 +161,16 @@ struct OpenSegments {
         nextStubs != SegmentTable.none || segments.hasRoom(stubs, Stub.bytesMax)
     }
 
-    /// Makes sure of room for so many bytes of stubs, if a segment is free.
-    mutating func prepareStubs(_ bytes: Int, _ segments: inout SegmentTable, now: Now) {
-        guard nextStubs == SegmentTable.none, !segments.hasRoom(stubs, bytes) else { return }
+    /// Makes sure of an empty segment for stubs, if a segment is free.
+    mutating func prepareStubs(_ segments: inout SegmentTable, now: Now) {
+        guard nextStubs == SegmentTable.none else { return }
         nextStubs = segments.open(.stubs, isExpiring: false, now: now) ?? SegmentTable.none
     }
 
     /// Takes bytes for a stub. Nil if there is no room.
     mutating func appendStub(_ bytes: Int, _ segments: inout SegmentTable, now: Now) -> UInt64? {
         if !segments.hasRoom(stubs, bytes) {
-            prepareStubs(bytes, &segments, now: now)
+            prepareStubs(&segments, now: now)
             guard nextStubs != SegmentTable.none else { return nil }
             if stubs != SegmentTable.none { close(stubs, &segments) }
             stubs = exchange(&nextStubs, with: SegmentTable.none)
