@@ -153,7 +153,7 @@ struct WorthTable: Sendable {
     /// twice have served their purpose, and those that nobody has asked for are a scan. Keys that were in demand may be again.
     private static func prior(of kind: UInt8) -> (hits: Float, doubt: Float) {
         switch (ItemKind.frequency(of: kind), ItemKind.isFetched(kind)) {
-        case (0, false): (1, 8)
+        case (0, false): (1, 12)
         case (1, false): (0.5, 0)
         case (2, false): (2, 0)
         case (0...1, true): (1.5, 256)
