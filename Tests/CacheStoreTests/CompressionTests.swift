@@ -347,9 +347,14 @@ enum Catalogue {
         let (store, bytes, keys) = (store(.whenFull), 30_000, 4000.0)
         var random = Xoshiro256(seed: seed)
         var (plainHits, hits, before, wereRead) = (0, 0, store.statistics, Set<Int>())
+        var forms: [Bool] = []
         for step in 0..<20_000 {
             if step == 10_000 { (plainHits, hits, before) = (0, 0, store.statistics) }
             if step % 50 == 0 { store.tick() }
+            // The share varies with the segment that was cleaned last, so one moment says little.
+            if step >= 10_000, step % 500 == 0 {
+                forms += wereRead.compactMap { stored($0, in: store)?.value.isCompressed }
+            }
             // About Zipf 1.0.
             let number = Int(pow(keys, Double.random(in: 0..<1, using: &random)))
             guard read(number, in: store) else {
@@ -366,7 +371,6 @@ enum Catalogue {
         }
         let (after, chunks) = (store.statistics, store.pool.layout.chunkCount(valueBytes: bytes))
         let compressed = Int(after.compression.compressed - before.compression.compressed) / chunks
-        let forms = wereRead.compactMap { stored($0, in: store)?.value.isCompressed }
         #expect(plainHits * 10 > hits * 6 && store.faults() == [])
         #expect(forms.count { $0 } * 2 > forms.count, "\(forms.count { $0 }) of \(forms.count)")
         #expect(compressed * 2 < 10_000 - hits, "most refills leave unread, and are never compressed")
