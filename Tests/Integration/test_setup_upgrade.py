@@ -78,7 +78,8 @@ class SetupUpgradeTest(Running):
                 for program in (support.henge, previous, support.henge):
                     self.roll_to(program)
                     self.assertIn("No bundle has changed", self.installed("init"))
-                    self.assertEqual(self.set_up_all().count("are up to date"), len(HOSTS) + len(GATEWAYS))
+                    said = self.set_up_all()
+                    self.assertEqual(said.count("are up to date"), len(HOSTS) + len(GATEWAYS), said)
             finally:
                 is_over.set()
             support.reports.append(f"{sum(2 * KEYS * client.result() for client in clients):,} requests, no failure")

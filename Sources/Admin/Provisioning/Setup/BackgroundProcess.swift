@@ -19,7 +19,9 @@ struct BackgroundProcess: Supervisor {
 
     init(_ instance: Instance, environment: [String: String]) {
         arguments = [instance.application == nil ? "serve" : "gateway", "--config", instance.settingsPath]
-        self.environment = environment.filter { name, _ in !Self.droppedPrefixes.contains(where: name.hasPrefix) }
+        var environment = environment.filter { name, _ in !Self.droppedPrefixes.contains(where: name.hasPrefix) }
+        environment["STATE_DIRECTORY"] = instance.stateDirectory
+        self.environment = environment
         (logPath, pidPath) = (
             "\(instance.directory)/\(instance.name).log", "\(instance.directory)/\(instance.name).pid"
         )

@@ -49,6 +49,10 @@ struct Instance {
     var title: String { application.map { "the gateway of \($0)" } ?? "the node" }
     var settingsPath: String { "\(directory)/\(name).toml" }
     var recordPath: String { "\(directory)/\(name).setup.json" }
+    /// `$STATE_DIRECTORY` of its process. A gateway of 0.6 refuses the setting `data-dir`, which would prevent a rollback.
+    var stateDirectory: String? {
+        isPackaged ? "/var/lib/henge/\(name)" : application == nil ? nil : "\(directory)/\(name).data"
+    }
 
     func path(of file: SetupBundle.File) -> String {
         switch (file, application) {
@@ -63,8 +67,7 @@ struct Instance {
     /// The settings of the process with that file.
     func settings(_ text: String, on host: HostFacts) throws -> NodeSettings {
         var host = host
-        (host.stateDirectory, host.runtimeDirectory) =
-            isPackaged ? ("/var/lib/henge/\(name)", "/run/henge/\(name)") : (nil, nil)
+        (host.stateDirectory, host.runtimeDirectory) = (stateDirectory, isPackaged ? "/run/henge/\(name)" : nil)
         return try SettingsFile(name: settingsPath, text: text).resolved(isGateway: application != nil, host: host)
     }
 
@@ -76,7 +79,7 @@ struct Instance {
         for (key, name) in given.files {
             if let file = SetupBundle.File(rawValue: name) { set(key, path(of: file)) }
         }
-        if !isPackaged { set("data-dir", "\(directory)/\(application == nil ? "data" : name + ".data")") }
+        if !isPackaged, application == nil { set("data-dir", "\(directory)/data") }
         if !isPackaged, application != nil { set("admin.socket", "\(directory)/\(name).sock") }
         socket?.add(to: &settings, given: given)
         guard let node else { return settings }
