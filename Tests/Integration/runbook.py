@@ -29,9 +29,12 @@ class Runbook:
 
 
 def headings(output: str) -> list[str]:
-    """The column headings of the first table. Later tables, such as hot keys, depend on sampling."""
+    """The column headings of the first table. Later tables, such as hot keys, depend on sampling.
+
+    `henge top` has columns after CONNS only where its values are narrow enough, so those are left out.
+    """
     line = re.search(r"^[A-Z]{2,} [^a-z\n]+$", output, re.M)
-    return line[0].split() if line else []
+    return re.sub(r"(?<=CONNS).*", "", line[0]).split() if line else []
 
 
 def typed(command: str, cluster: Cluster) -> str:

@@ -113,7 +113,9 @@ class PackageTest(ClusterTest):
 
     @support.long
     def test_package_is_small_and_needs_little_and_lintian_finds_no_error(self) -> None:
-        package = self.packages[0]
+        # The program of the other tests is partly unoptimized, and larger than the one that users get.
+        built = subprocess.check_output([TOP / "ops/debian/build", "--output", self.directory / "optimized"], text=True)
+        package = pathlib.Path(built.strip())
         needed = {part.split()[0] for part in self.field(package, "Depends").split(",")}
         self.assertLessEqual(needed - {"systemd-standalone-sysusers"}, LIBRARIES)
         subprocess.run(["dpkg-deb", "-x", package, self.directory / "content"], check=True)

@@ -162,7 +162,8 @@ class HostsTest(ClusterTest):
         self.shell(web, f"HENGE_TOKEN=$(cat henge-cluster/admin.token) {admin}")
 
         before = serial(1)
-        said = self.shell(web, *commands(CHANGE))
+        (change,) = commands(CHANGE)
+        said = self.shell(web, f"{change.rstrip()} --app blog")
         self.assertEqual(re.findall(r"henge setup (\S+)", said), ["node.bundle", "blog.bundle"])
         deliver("node", *caches)
         for machine in caches:
