@@ -172,7 +172,7 @@ class StoreUpgrade(ClusterTest):
                 expiries = saved_store.write_every_kind(client, user, "kind")
                 self.keys[user] = [key for key in expiries if "expires" not in key]
                 # The first read of a stale item wins the right to recompute it. All later ones are alike.
-                client.read(["kind:stale"])
+                self.assertEqual(client.ask("mg kind:stale").split(), ["HD", "X", "W"])
                 if user == "flushed":
                     client.do("flush_all", expected="OK")
 
