@@ -630,6 +630,7 @@ class RunningTest(Running):
             "does not serve yet", self.set_up("node", "n1", "--node", "127.0.0.1", "--timeout", "1s", code=124)
         )
         self.assertIn("the node serves", self.set_up("node", "n2", "--node", "127.0.0.2"))
+        self.assertIn("the node serves", self.set_up("node", "n1"))
         self.assertIn(f"serves at {applications(said)['shop']['gateway']}", self.set_up("shop", "web"))
         shop, direct = self.local("shop"), self.talk("127.0.0.2", 3, is_secured=True)
         self.assertEqual(shop.set("key", "value"), "STORED")
