@@ -27,6 +27,8 @@ struct Monitor {
     var stopped: Set<Int> = []
     /// Of those, nodes that come back with their items.
     var keeping: Set<Int> = []
+    /// Members that were down when the cluster last settled, so that they had no copy of any slice.
+    var absent: Set<Int> = []
     /// Nodes that were told to drain since their last start. They take no slices from others.
     var draining: Set<Int> = []
     /// When the cluster last settled.
@@ -92,12 +94,15 @@ extension World {
         let hurt = monitor.impaired.subtracting(monitor.stopped).subtracting(monitor.doubted)
         let storing = members.map(\.index).filter { weight(of: $0) > 0 }
         if hurt.isEmpty, monitor.stopped.isEmpty || monitor.doubted.isEmpty {
-            let staying = storing.filter { !monitor.draining.contains($0) }
+            let down = monitor.absent.filter { nodes[$0].process == nil }
+            let staying = Set(storing).subtracting(monitor.draining).subtracting(down)
             return monitor.stopped.isSuperset(of: staying) && !monitor.stopped.isSubset(of: monitor.keeping)
         }
         let late = monitor.lateUntil.filter { $0.value > time }.keys
+        let failed = monitor.impaired.union(monitor.stopped).union(late)
         // A small cluster may have too few nodes for all replicas.
-        return monitor.impaired.union(monitor.stopped).union(late).count > min(monitor.replicas, storing.count - 1)
+        return failed.count > min(monitor.replicas, storing.count - 1)
+            || failed.union(monitor.absent).isSuperset(of: storing)
     }
 
     /// Checks the invariants that span all nodes.
@@ -459,6 +464,7 @@ extension World {
         monitor.doubted = []
         monitor.crashed = []
         monitor.stopped = []
+        monitor.absent = Set(members.filter { $0.process == nil }.map(\.index))
         monitor.calmSince = time
         monitor.isDisturbed = nodes.contains { $0.syncMilliseconds > 0 }
         let member = runningMembers[0]
