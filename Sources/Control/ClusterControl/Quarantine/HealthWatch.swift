@@ -248,12 +248,8 @@ struct HealthWatch: Sendable {
         }
         var actions: [QuarantineJudge.Action?] = []
         for node in cluster.quarantinedNodes {
-            var facts = self.facts(
-                about: node,
-                in: cluster.log.table,
-                voters: cluster.log.appliedVoters.current,
-                now: now
-            )
+            var facts = self.facts(about: node, in: cluster.log.table, now: now)
+            facts.passes = survey(cluster, now).passes(node)
             facts.hasObstacle = !spared.contains(node)
             let delay = cluster.configuration.changeable.rereplicationDelayMilliseconds
             if judge[node]?.isDueToLeaveRing(delay: delay, now: now) == true {
@@ -271,18 +267,12 @@ struct HealthWatch: Sendable {
     }
 
     /// What the log and the probes show about a quarantined node. Its slices are counted only if the table has changed.
-    private mutating func facts(
-        about node: NodeID,
-        in table: SliceTable,
-        voters: [NodeID],
-        now: Instant
-    ) -> QuarantineCase.Facts {
+    private mutating func facts(about node: NodeID, in table: SliceTable, now: Instant) -> QuarantineCase.Facts {
         if counted.digest != table.digest { counted = (table.digest, [:]) }
         let slices = counted.slices[node] ?? table.quarantinedSlices(of: node)
         counted.slices[node] = slices
         return QuarantineCase.Facts(
             slices: slices,
-            passes: board.passes(node, voters: voters),
             canServe: prober.isAnswering(node, now: now) && table.activeGenerations.contains { $0.node == node }
         )
     }

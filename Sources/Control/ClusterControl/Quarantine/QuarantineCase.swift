@@ -6,7 +6,7 @@ struct QuarantineCase: Sendable {
     /// What the leader knows about the node at one moment.
     struct Facts {
         var slices = QuarantinedSlices()
-        /// See `HealthBoard.passes`.
+        /// See `QuarantineSurvey.passes`.
         var passes = false
         /// Whether it takes part in the log and answers probes, however slowly.
         var canServe = true

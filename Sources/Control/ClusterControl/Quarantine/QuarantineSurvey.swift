@@ -33,7 +33,7 @@ struct QuarantineSurvey {
                     evidence: found.quarantine.evidence,
                     isQuarantined: true
                 )
-                member.isRecovering = board.passes(record.id, voters: voters.current)
+                member.isRecovering = passes(record.id)
                 member.isOutOfRing = found.isOutOfRing(delay: delay, now: now)
                 member.lacksRoom = found.quarantine.state == .lacksRoom
                 sick.append(member)
@@ -45,6 +45,12 @@ struct QuarantineSurvey {
         let copies = ids.count > 1 ? healthyCopies(without: ids) : nil
         for index in sick.indices { sick[index].obstacle = obstacle(for: sick[index], among: ids, copies) }
         return sick
+    }
+
+    /// Whether a quarantined node looks healthy. Voters that are down send no probes, and must not keep it quarantined.
+    func passes(_ node: NodeID) -> Bool {
+        let living = voters.current.filter { voter in members.contains { $0.record.id == voter && $0.record.isLiving } }
+        return board.passes(node, voters: living)
     }
 
     private func evidence(against node: NodeID) -> SickEvidence? {
