@@ -34,6 +34,8 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Another process's request that waits for the holders of its key is returned after this long, so that this node does
     /// not look silent.
     private static var holderMillisecondsMax: UInt64 { 10 }
+    /// The same for a write that waits for the disk. A coordinator that repeats it by itself cannot tell whether it has run.
+    private static var diskWriteMillisecondsMax: UInt64 { 100 }
 
     private let inPlace = InPlace()
     private let worker: UInt16
@@ -442,6 +444,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let kept = frame.isRead || !rules.returnsDiskWrites ? frame.encoded : nil
         var wait = WaitTable.Wait(waiter: .remote(caller, id: frame.id, frame: kept), reason: .record(hash: hash))
         wait.until = readRecord(hash, now)
+        if kept == nil {
+            wait.until = min(wait.until, now.instant.advanced(byMilliseconds: Self.diskWriteMillisecondsMax))
+        }
         wait.bytes = WaitTable.waiterBytes + (kept?.count ?? 0) + unreserved
         requests.waits.add(wait)
         return nil

@@ -92,7 +92,7 @@ struct PeerRequestServer {
         var hash = KeyHash.hash(frame.key)
         let (slice, origin) = (Slice.index(of: hash), Origin(worker: worker, link: caller.link, id: frame.id))
         guard !LateWrite.isLate(keptDelete: frame, turn.context) else {
-            askToResend(frame.id, link: caller.link, &turn)
+            askToResend(frame.id, atOnce: true, link: caller.link, &turn)
             return nil
         }
         let execution = shards?.withShard(of: slice) {
@@ -137,10 +137,10 @@ struct PeerRequestServer {
         if sampler.pointee.isDue() { sampler.pointee.note(frame.key, served.outcome, valueBytes: served.valueBytes) }
     }
 
-    /// Asks the coordinator to resend the write now.
+    /// Asks the coordinator to resend a write that has not run, at once or after a pause.
     @inline(never)
-    func askToResend(_ id: UInt64, link: UInt32, _ turn: inout Turn) {
-        send(.resend(steadyMilliseconds: turn.context.steadyMilliseconds), as: id, link, &turn)
+    func askToResend(_ id: UInt64, atOnce: Bool, link: UInt32, _ turn: inout Turn) {
+        send(atOnce ? .resend(steadyMilliseconds: turn.context.steadyMilliseconds) : .later, as: id, link, &turn)
     }
 
     @inline(__always)
@@ -210,7 +210,7 @@ struct PeerRequestServer {
         case nil: break
         case .overtaken:
             counters.overtaken += 1
-            askToResend(frame.id, link: link, &turn)
+            askToResend(frame.id, atOnce: true, link: link, &turn)
             return .refused
         case .superseded:
             send(.superseded, as: frame.id, link, &turn)

@@ -436,15 +436,15 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private mutating func runWoken(_ delegate: inout Delegate, _ turn: inout Turn) {
         let now = turn.now.instant
         while let wait = coordinator.requests.takeWoken() {
-            var isDiskLate = false
+            var (isDiskBusy, isDiskLate) = (false, false)
             if case .record(let hash) = wait.reason, wait.until <= now {
-                isDiskLate = coordinator.records.isLate(with: hash, now)
+                (isDiskBusy, isDiskLate) = (true, coordinator.records.isLate(with: hash, now))
             }
             switch wait.waiter {
             case .request(let id): coordinator.resume(id, after: wait, isDiskLate: isDiskLate, &delegate, &turn)
             case .failover(let attempt):
                 if !isDiskLate { coordinator.resumeFailover(attempt, after: wait.reason, &delegate, &turn) }
-            case .remote(let caller, let id, nil): server.askToResend(id, link: caller.link, &turn)
+            case .remote(let caller, let id, nil): server.askToResend(id, atOnce: !isDiskBusy, link: caller.link, &turn)
             case .remote(let caller, _, let bytes?):
                 bytes.withUnsafeBytes {
                     let frame = RequestFrame(ownFrame: $0)
