@@ -28,12 +28,13 @@ struct MemoryAllowance: Hashable, Sendable {
     var workersMax: Int { bufferBytes / NodeSettings.workerBufferBytesMin }
 
     /// At most three eighths of the store, or half of it in a cluster. With `-m 128`, what is then missing at the worst
-    /// load is less than the program's file, whose pages the kernel can drop. Those also make room for a usual login, and
-    /// a larger one raises the share to at most three quarters.
+    /// load is less than the program's file, whose pages the kernel can drop. Those also make room for a usual login. A
+    /// larger one, and workers beyond the default, raise the share to at most three quarters.
     func withheldBytes(for settings: NodeSettings, loginBytes: Int = 0) -> Int {
         guard settings.workers > 0 else { return 0 }
         let excess = max(0, loginBytes - PasswordHash.usualMemoryBytes)
-        let shareMax = min(memoryBytes / 8 * (settings.isStandalone ? 3 : 4) + excess, memoryBytes / 4 * 3)
+        let further = max(0, settings.workers - workersMax) * (Self.workerBytes + settings.workerBufferBytes)
+        let shareMax = min(memoryBytes / 8 * (settings.isStandalone ? 3 : 4) + excess + further, memoryBytes / 4 * 3)
         let besideLargestItems = memoryBytes - settings.shardCount * settings.itemBytesMax / 4 * 5
         return max(0, min(busyBytes(settings) + excess - headroom(settings), shareMax, besideLargestItems))
     }
