@@ -236,6 +236,22 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
         #expect(rig.counts.shortenedRefills == 1)
     }
 
+    @Test(arguments: CacheAsideRoute.allCases, [false, true])
+    func `a read that arrives after its client has given up does not make an old refill valid`(
+        route: CacheAsideRoute,
+        isRepeated: Bool
+    ) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
+        let (abandoned, reader) = (rig.client(), rig.client())
+        rig.ask(reader, get)
+        rig.ask(rig.client(address: 2), delete)
+        if isRepeated { rig.set(reader, "old") }
+        rig.ask(abandoned, get)
+        rig.close(abandoned)
+        rig.set(rig.client(), "old")
+        #expect(rig.value() == nil)
+    }
+
     @Test(arguments: CacheAsideRoute.allCases)
     func `a refill that another connection repeats is judged by the first one's miss`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))

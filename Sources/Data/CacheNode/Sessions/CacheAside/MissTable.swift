@@ -13,6 +13,8 @@ struct MissTable: ~Copyable {
         var oldestBound: UInt64
         /// Whether the miss is from the refill's own connection.
         var isOwn: Bool
+        /// The newest open miss is that of another connection, which has closed.
+        var mayBeAbandoned = false
     }
 
     /// An entry's index plus one; 0 is none.
@@ -252,20 +254,30 @@ struct MissTable: ~Copyable {
 
     /// The newest open miss of the connection, or else of its group. An older one may never be refilled, after an exception
     /// or for a row that does not exist.
+    ///
+    /// If the newest is of a closed connection, the oldest counts: the network may have delayed that read until its client
+    /// had given up, read again and queried.
     func match(_ group: UInt64, connection: UInt32) -> Match? {
         var (own, other): (UInt64?, UInt64?) = (nil, nil)
-        var oldestBound: UInt64?
+        var (oldestBound, isOtherClosed): (UInt64?, Bool) = (nil, false)
         forEach(in: group) { _, entry in
             oldestBound = Self.older(oldestBound ?? entry.bound, entry.bound)
             guard entry.openCount > 0 else { return }
             if entry.connection == connection {
                 own = own ?? entry.bound
+            } else if let newer = other {
+                if isOtherClosed { other = Self.older(newer, entry.bound) }
             } else {
-                other = other ?? entry.bound
+                (other, isOtherClosed) = (entry.bound, isClosed(entry.connection))
             }
         }
         guard let bound = own ?? other, let oldestBound else { return nil }
-        return Match(bound: bound, oldestBound: oldestBound, isOwn: own != nil)
+        return Match(
+            bound: bound,
+            oldestBound: oldestBound,
+            isOwn: own != nil,
+            mayBeAbandoned: own == nil && isOtherClosed
+        )
     }
 
     /// Closes the miss with that bound. If another refill has closed it meanwhile, the connection's newest one closes.
