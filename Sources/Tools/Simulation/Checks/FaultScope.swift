@@ -139,9 +139,7 @@ extension World {
             faults.noteFault(of: .everything)
         }
         // A new gateway knows no node but its seeds.
-        if !(gatewaySeeds ?? seeds).contains(where: { isReliable(nodes[$0]) }),
-            gatewayMachines.contains(where: { $0.process?.gateway?.follower.knownNodes.addresses.isEmpty == true })
-        {
+        if !(gatewaySeeds ?? seeds).contains(where: { isReliable(nodes[$0]) }), hasBlankGateway {
             faults.noteFault(of: .gateways)
         }
     }

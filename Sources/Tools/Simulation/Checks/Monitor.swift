@@ -314,6 +314,7 @@ extension World {
         if hasDiskTrouble(since: time) { return "a disk is slow or fails" }
         if let process = relayUser { return "\(process.node.name) uses a relay" }
         if let gateway = endingGateway { return "\(gateway.name) is stopping or restarting" }
+        if let seed = seedAwaitedByGateway { return "a new gateway waits for \(seed.name)" }
         if let node = nodes.first(where: { $0.handoff != nil }) { return "\(node.name) is restarting" }
         var ring: UInt64?
         var held = 0

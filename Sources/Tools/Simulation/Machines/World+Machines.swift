@@ -176,7 +176,7 @@ extension World {
     }
 
     /// Repeats the starts that came while a process was still stopping, if the cluster cannot settle without those nodes:
-    /// the others have no quorum, or a blank node has no seed. Otherwise it must settle while they stay down.
+    /// the others have no quorum, or a blank node or gateway has no seed. Otherwise it must settle while they stay down.
     func repeatNeededStarts() {
         let missed = members.filter { $0.hasMissedStart && $0.process == nil }
         if missed.isEmpty { return }
@@ -185,6 +185,18 @@ extension World {
         let lacksQuorum = !running.contains { isServing($0) || $0.control.cluster.isQuorum(ids.contains) }
         let lacksSeed = withLog.count < running.count && !withLog.contains { seeds.contains($0.node.index) }
         for node in missed where lacksQuorum || lacksSeed && seeds.contains(node.index) { start(node.index) }
+        if let seed = seedAwaitedByGateway { start(seed.index) }
+    }
+
+    /// Whether a gateway has not heard of any node but its seeds.
+    var hasBlankGateway: Bool {
+        gatewayMachines.contains { $0.process?.gateway?.follower.knownNodes.addresses.isEmpty == true }
+    }
+
+    /// A seed that has missed its start, if a blank gateway has no other that runs.
+    var seedAwaitedByGateway: SimulatedNode? {
+        let seeds = (gatewaySeeds ?? seeds).map { nodes[$0] }
+        return seeds.allSatisfy { $0.process == nil } && hasBlankGateway ? seeds.first(where: \.hasMissedStart) : nil
     }
 
     /// The second machine and those of a second cluster are named by their host names, the others by address. A cluster's
