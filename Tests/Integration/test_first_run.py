@@ -16,7 +16,8 @@ import support
 from documents import TOP, blocks
 from machines import clean_debian
 
-PACKAGES_MAX = 40
+# The seven libraries that Henge links with, what the Swift toolchain needs, and their dependencies.
+PACKAGES_MAX = 42
 # Mounts end with the mount namespace, and processes with the pid namespace.
 ENTER = """
 root=$1
