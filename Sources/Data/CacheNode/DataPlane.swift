@@ -205,6 +205,7 @@ package struct DataPlane: ~Copyable {
     /// The client has connected no earlier than `instant`; nil if the kernel does not say.
     package func noteConnected(_ session: ClientSession, at instant: Instant?, now: Instant) {
         sessions.responder.abandonment.noteConnected(session.storage, at: instant, now: now)
+        session.storage.pointee.refills.connectedAt = now.nanoseconds / 1_000_000
     }
 
     /// The client has closed, and input that came with the close is about to be read. It may be a retransmission of a write

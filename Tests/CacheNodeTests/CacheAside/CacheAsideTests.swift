@@ -253,6 +253,21 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
+    func `a refill after a reconnect is not judged by a miss that came later`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
+        let (stuck, reconnected, other) = (rig.client(), rig.client(), rig.client())
+        rig.ask(stuck, get)
+        rig.front.plane.noteConnected(reconnected.session, at: nil, now: rig.front.now.instant)
+        rig.pass(10)
+        rig.ask(rig.client(address: 2), delete)
+        rig.ask(other, get)
+        rig.set(reconnected, "old")
+        #expect(rig.value() == nil)
+        rig.set(other, "new")
+        #expect(rig.value() == "new")
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
     func `a refill that another connection repeats is judged by the first one's miss`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
         let first = rig.client()

@@ -13,7 +13,7 @@ struct MissTable: ~Copyable {
         var oldestBound: UInt64
         /// Whether the miss is from the refill's own connection.
         var isOwn: Bool
-        /// The newest open miss is that of another connection, which has closed.
+        /// The refill may follow the miss of another connection, which has closed.
         var mayBeAbandoned = false
     }
 
@@ -255,21 +255,25 @@ struct MissTable: ~Copyable {
     /// The newest open miss of the connection, or else of its group. An older one may never be refilled, after an exception
     /// or for a row that does not exist.
     ///
-    /// If the newest is of a closed connection, the oldest counts: the network may have delayed that read until its client
+    /// A thread that has reconnected missed before `connectedAt`, so the newest miss from before then goes first. If that or
+    /// the newest of all is of a closed connection, the oldest counts: the network may have delayed the read until its client
     /// had given up, read again and queried.
-    func match(_ group: UInt64, connection: UInt32) -> Match? {
-        var (own, other): (UInt64?, UInt64?) = (nil, nil)
-        var (oldestBound, isOtherClosed): (UInt64?, Bool) = (nil, false)
+    func match(_ group: UInt64, connection: UInt32, connectedAt: UInt64 = 0) -> Match? {
+        var (own, other, oldestBound): (UInt64?, UInt64?, UInt64?) = (nil, nil, nil)
+        var (isOtherClosed, hasEarlierMiss) = (false, false)
         forEach(in: group) { _, entry in
             oldestBound = Self.older(oldestBound ?? entry.bound, entry.bound)
             guard entry.openCount > 0 else { return }
             if entry.connection == connection {
                 own = own ?? entry.bound
-            } else if let newer = other {
-                if isOtherClosed { other = Self.older(newer, entry.bound) }
-            } else {
-                (other, isOtherClosed) = (entry.bound, isClosed(entry.connection))
+                return
             }
+            let isEarlier = entry.newestAt - UInt64(entry.spanMilliseconds) <= connectedAt
+            if other == nil || isOtherClosed || (isEarlier && !hasEarlierMiss) {
+                other = Self.older(other ?? entry.bound, entry.bound)
+                isOtherClosed = isOtherClosed || isClosed(entry.connection)
+            }
+            hasEarlierMiss = hasEarlierMiss || isEarlier
         }
         guard let bound = own ?? other, let oldestBound else { return nil }
         return Match(

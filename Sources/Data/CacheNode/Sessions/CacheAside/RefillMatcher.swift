@@ -29,6 +29,8 @@ struct RefillMatcher: ~Copyable {
     struct Record {
         /// See `ClientSession.address`.
         var address: UInt64 = 0
+        /// When the connection was accepted, in milliseconds; 0 if an earlier process did that.
+        var connectedAt: UInt64 = 0
         /// Identifies the connection in `OpenMisses`; 0 before its first use.
         fileprivate var connection: UInt32 = 0
         /// The place of the reply to a read that may wait. Nil once anything else has come from the client.
@@ -169,7 +171,7 @@ struct RefillMatcher: ~Copyable {
             ? nil : RecentRefills.id(group: group, value: entry.pointee.frame.value)
         var (isTaken, isRepeated) = (false, false)
         func classify(_ table: inout MissTable) -> (role: CacheAsideRole, match: MissTable.Match?) {
-            var match = table.match(group, connection: connection)
+            var match = table.match(group, connection: connection, connectedAt: storage.pointee.refills.connectedAt)
             if match == nil, checksTaken, table.isTaken(group, from: connection) {
                 isTaken = true
                 if closesNow { table.close(group, connection: connection, bound: 0) }
