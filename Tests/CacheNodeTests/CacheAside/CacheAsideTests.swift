@@ -253,6 +253,20 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
+    func `a repeated refill leaves the miss of a closed connection open`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
+        let (slow, repeater) = (rig.client(), rig.client())
+        rig.ask(slow, get)
+        rig.close(slow)
+        rig.ask(rig.client(address: 2), delete)
+        rig.ask(repeater, get)
+        rig.set(repeater, "new")
+        rig.set(rig.client(), "new")
+        rig.set(rig.client(), "old")
+        #expect(rig.value() == nil)
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
     func `a refill after a reconnect is not judged by a miss that came later`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
         let (stuck, reconnected, other) = (rig.client(), rig.client(), rig.client())

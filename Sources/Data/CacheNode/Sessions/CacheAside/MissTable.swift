@@ -322,10 +322,11 @@ struct MissTable: ~Copyable {
         _ group: UInt64,
         tenant: UInt32
     ) -> Match {
+        let bound = match.mayBeAbandoned ? earlier.bound : match.bound
         if !match.isOwn || isClosed(earlier.connection) {
-            open(group, connection: Self.closedConnection, tenant: tenant, bound: match.bound, slack: 0)
+            open(group, connection: Self.closedConnection, tenant: tenant, bound: bound, slack: 0)
         }
-        return Match(bound: match.bound, oldestBound: Self.older(match.oldestBound, earlier.bound), isOwn: match.isOwn)
+        return Match(bound: bound, oldestBound: Self.older(match.oldestBound, earlier.bound), isOwn: match.isOwn)
     }
 
     /// Bounds of one primary and epoch are ordered and close to each other. Of any other two, one is outdated,

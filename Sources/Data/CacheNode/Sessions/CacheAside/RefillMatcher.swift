@@ -181,7 +181,7 @@ struct RefillMatcher: ~Copyable {
             let isInDoubt = doubts && table.isInDoubt(group, tenant: tenant)
             if case .found(let refill) = earlier, refill.connection != connection {
                 isRepeated = true
-                guard let open = match, !open.mayBeAbandoned else {
+                guard let open = match else {
                     let repeated = MissTable.Match(bound: refill.bound, oldestBound: refill.bound, isOwn: false)
                     return (isInDoubt ? .refillInDoubt : .refill, repeated)
                 }
