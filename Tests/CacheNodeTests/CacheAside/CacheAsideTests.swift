@@ -267,6 +267,20 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
+    func `a refill is judged although a repeated one has used its connection`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
+        let (stuck, lent) = (rig.client(), rig.client())
+        rig.ask(stuck, get)
+        rig.set(stuck, "first")
+        rig.ask(rig.client(address: 2), delete)
+        rig.ask(lent, get)
+        rig.set(lent, "first")
+        rig.ask(rig.client(address: 2), delete)
+        rig.set(lent, "old")
+        #expect(rig.value() == nil)
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
     func `a refill after a reconnect is not judged by a miss that came later`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route, CacheAsideSettings(prefixes: ["u:"], waitMilliseconds: 0))
         let (stuck, reconnected, other) = (rig.client(), rig.client(), rig.client())

@@ -315,7 +315,8 @@ struct MissTable: ~Copyable {
     /// Combines the miss of a refill with that of an earlier one of the same value, which it may repeat.
     ///
     /// If it does, the miss is another thread's and must outlast this refill. A connection's own miss is taken for that only
-    /// if the earlier connection has closed, because the threads of a host often refill the same value.
+    /// if the earlier connection has closed, because the threads of a host often refill the same value. Otherwise it leaves a
+    /// marker, since that close may still be on its way.
     mutating func match(
         repeating earlier: RecentRefills.Refill,
         or match: Match,
@@ -325,6 +326,10 @@ struct MissTable: ~Copyable {
         let bound = match.mayBeAbandoned ? earlier.bound : match.bound
         if !match.isOwn || isClosed(earlier.connection) {
             open(group, connection: Self.closedConnection, tenant: tenant, bound: bound, slack: 0)
+        } else {
+            let old = marker(of: group)
+            if old != 0 { remove(old) }
+            insertClosed(group, connection: 0, bound: 0, owner: shares.index(of: tenant))
         }
         return Match(bound: bound, oldestBound: Self.older(match.oldestBound, earlier.bound), isOwn: match.isOwn)
     }
