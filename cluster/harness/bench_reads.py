@@ -20,25 +20,27 @@ CROSSED = "henge_cross_zone_sent_bytes_total"
 REST_SECONDS = 20.0
 
 
-def failover_reads(bench: Bench) -> list[Figure]:
-    figures, misses = [], 0
+def _reads_in_one_failure(bench: Bench, is_kill: bool, hits_leader: bool) -> impatient_readers.Reads:
+    """Uses a new cluster: a node that fails repeatedly is quarantined, and that would be a second failure."""
     with trial(bench) as ours:
         cluster = ours.cluster
-        for is_kill, hits_leader in ((True, False), (True, True), (False, False), (False, True)):
-            slowest = 0.0
-            for _ in range(1 if bench.smoke else bench.rounds):
-                leader = cluster.status("n1")["leader"]
-                victim = next(name for name in cluster.clients() if (name == leader) == hits_leader)
-                others = [address for name, address in cluster.clients().items() if name != victim]
-                with impatient_readers.reading(others) as reads:
-                    (cluster.kill if is_kill else cluster.pause)(victim)
-                    reads.wait_for(700)
-                slowest, misses = max(slowest, *reads.seconds), misses + reads.misses
-                (cluster.start if is_kill else cluster.resume)(victim)
-                cluster.wait_ready([victim])
-                ours.settle()
-            what = f"{'the leader' if hits_leader else 'a follower'} is {'killed' if is_kill else 'paused'}"
-            figures.append(Figure(f"slowest read when {what}, ms", slowest * 1000, at_most=100))
+        leader = cluster.status("n1")["leader"]
+        victim = next(name for name in cluster.clients() if (name == leader) == hits_leader)
+        others = [address for name, address in cluster.clients().items() if name != victim]
+        with impatient_readers.reading(others) as reads:
+            (cluster.kill if is_kill else cluster.pause)(victim)
+            reads.wait_for(700)
+        return reads
+
+
+def failover_reads(bench: Bench) -> list[Figure]:
+    figures, misses = [], 0
+    for is_kill, hits_leader in ((True, False), (True, True), (False, False), (False, True)):
+        rounds = [_reads_in_one_failure(bench, is_kill, hits_leader) for _ in range(1 if bench.smoke else bench.rounds)]
+        misses += sum(reads.misses for reads in rounds)
+        slowest = max(max(reads.seconds) for reads in rounds)
+        what = f"{'the leader' if hits_leader else 'a follower'} is {'killed' if is_kill else 'paused'}"
+        figures.append(Figure(f"slowest read when {what}, ms", slowest * 1000, at_most=100))
     return [*figures, Figure("misses", misses, at_most=0)]
 
 
