@@ -247,17 +247,22 @@ def promoted(bench: Bench) -> dict[str, Any]:
         if recorded is None:
             raise Skipped("--traces DIR says where w106.trace.xz and w106-sizes.u32.xz are")
         bench.say("\nof its holder's hits a copy has, from the first eviction on; in the worst tenth of the sequence")
-        bench.say(f"{'sequence':12} {'hints':>7} {'worst':>7} {'without':>8} {'worst':>7} {'goal':>5} {'hashes told':>12}")
+        bench.say(
+            f"{'sequence':12} {'hints':>7} {'worst':>7} {'without':>8} {'worst':>7} {'goal':>5} {'hashes told':>12}"
+            f" {'hit ratio':>10} {'without':>8}"
+        )
         for megabytes in (32, 64):
             shards = max(1, megabytes // 16)
             done = _store_bench(bench, "promoted", "--memory-mib", megabytes, "--shards", shards, *recorded)
             entry = {"name": "T1", "megabytes": megabytes, "goal": 0.95, **done}
             result["sequences"].append(entry)
             ours, without = done["hints"], done["no_hints"]
-            told = ours["accesses_sent"] / ours["requests"] if ours["requests"] else float("nan")
+            requests = ours["requests"] or float("nan")
+            told = ours["accesses_sent"] / requests
             bench.say(
                 f"{'T1 ' + str(megabytes) + 'M':12} {ours['share']:7.3f} {ours['least_share']:7.3f}"
                 f" {without['share']:8.3f} {without['least_share']:7.3f} {0.95:5.2f} {told:12.3f}"
+                f" {ours['hits'] / requests:10.3f} {without['hits'] / requests:8.3f}"
             )
     return result
 
