@@ -506,6 +506,7 @@ package struct DataPlane: ~Copyable {
     package mutating func endTurn(nanoseconds: UInt64) {
         sessions.responder.metrics.accounts.endTurn(nanoseconds: nanoseconds)
         sessions.responder.metrics.latencies.pointee.endTurn(nanoseconds: nanoseconds)
+        sessions.responder.metrics.latencies.pointee.nearReads = router.counters.localReads
     }
 
     /// The requests that were sampled since the last call.

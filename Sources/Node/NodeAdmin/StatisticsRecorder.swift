@@ -129,7 +129,7 @@ final class StatisticsRecorder: Sendable {
                 errors: facts.latencies.errors(of: kind)
             )
         }
-        if facts.commands.localReads > 0 { report.localReads = facts.commands.localReads }
+        if facts.latencies.nearReads > 0 { report.localReads = facts.latencies.nearReads }
         let reported = node.shared.gateways.statistics.latencies
         var gateways = StatisticsReport.Gateways()
         gateways.hits = facts.commands.gatewayHits

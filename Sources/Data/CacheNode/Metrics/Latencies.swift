@@ -74,6 +74,9 @@ package struct Latencies: Sendable {
     private var errors = InlineArray<4, UInt64>(repeating: 0)
     /// When a request last timed out.
     package internal(set) var gaveUpAt: Instant?
+    /// Of the reads in the histograms, those that the near cache answered without a round trip. Workers publish
+    /// `CommandCounters.localReads` more often, so that one may include reads that the histograms do not have yet.
+    package internal(set) var nearReads: UInt64 = 0
     /// Requests answered in the current event-loop iteration.
     private var reads: UInt64 = 0
     private var writes: UInt64 = 0
@@ -118,6 +121,7 @@ package struct Latencies: Sendable {
             histograms[place].add(other.histograms[place])
             errors[place] += other.errors[place]
         }
+        nearReads += other.nearReads
         if let last = other.gaveUpAt { gaveUpAt = max(gaveUpAt ?? last, last) }
     }
 }
