@@ -69,7 +69,7 @@ extension ReplicationControl {
             "writesAreOverdueAtTimeout",
             NodeRules(.without(\.writesAreOverdueAtTimeout)),
             breaks: .nothingStale,
-            in: "nodes=4 replicas=1 clients=40 keys=8 writeTimeout=20 seed=103; late 60; run 1000"
+            in: "nodes=4 replicas=1 clients=40 keys=8 writeTimeout=20 seed=123; late 60; run 1000"
         ),
     ]
 }

@@ -154,7 +154,7 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.refusesLateWrites)),
             breaks: .nothingStale,
             in:
-                "nodes=4 replicas=1 takesOvertaken=true clients=200 keys=24 seed=1; cut n3 n1; run 10; drain n1; run 300; undrain n1; run 500; heal; run 500"
+                "nodes=4 replicas=1 takesOvertaken=true clients=200 keys=24 seed=4; cut n3 n1; run 10; drain n1; run 300; undrain n1; run 500; heal; run 500"
         ),
         // Overtaken writes are taken, as in `lateWritesRefused`.
         ReplicationControl(
@@ -182,7 +182,7 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.replicatesRefusals)),
             breaks: .nothingReturns,
             in:
-                "nodes=3 replicas=1 evictsAlone=true unrepaired=true clients=60 keys=1000 varied=true values=8000 memory=1500000 seed=6; crash n1; run 1500"
+                "nodes=3 replicas=1 evictsAlone=true unrepaired=true clients=60 keys=1000 varied=true values=8000 memory=1500000 seed=8; crash n1; run 1500"
         ),
         ReplicationControl(
             "resyncRepeatsEvictions",
@@ -211,7 +211,7 @@ package struct ReplicationControl: Sendable {
             NodeRules(.without(\.streamsDuringResync)),
             breaks: .nothingStale,
             in:
-                "nodes=3 replicas=1 unrepaired=true clients=40 snapshots=64 seed=6; late 20; addNode; run 1500; crash n1; run 1500"
+                "nodes=3 replicas=1 unrepaired=true clients=40 snapshots=64 seed=10; late 20; addNode; run 1500; crash n1; run 1500"
         ),
         ReplicationControl(
             "answersOfCopiesCount",
@@ -219,7 +219,7 @@ package struct ReplicationControl: Sendable {
             breaks: .nothingStale,
             // The race is rare.
             in:
-                "nodes=3 replicas=1 unrepaired=true clients=100 snapshots=64 seed=216; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
+                "nodes=3 replicas=1 unrepaired=true clients=100 snapshots=64 seed=260; late 20; addNode; run 330; cut n1 n4; run 40; crash n1; run 1500"
         ),
         ReplicationControl(
             "readersAreAwaited",
@@ -249,19 +249,19 @@ package struct ReplicationControl: Sendable {
             "failoverReadsNeedQuorum",
             NodeRules(.without(\.failoverReadsNeedQuorum)),
             breaks: .nothingStale,
-            in: "nodes=3 witness=true replicas=1 clients=24 readers=8 keys=8; partition n2 | n1 n3; run 700"
+            in: "nodes=3 witness=true replicas=1 clients=24 readers=8 keys=8 seed=17; partition n2 | n1 n3; run 700"
         ),
         ReplicationControl(
             "failoverReadsCompareReplicas",
             NodeRules(.without(\.failoverReadsCompareReplicas)),
             breaks: .nothingStale,
-            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=10; cut n1 n2; run 60; crash n1; run 1500"
+            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=11; cut n1 n2; run 60; crash n1; run 1500"
         ),
         ReplicationControl(
             "failoverReadsCompareMisses",
             NodeRules(.without(\.failoverReadsCompareMisses)),
             breaks: .nothingReturns,
-            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=8; cut n1 n2; run 60; crash n1; run 1500"
+            in: "nodes=4 replicas=2 clients=100 readers=20 keys=24 seed=10; cut n1 n2; run 60; crash n1; run 1500"
         ),
         ReplicationControl(
             "writesAwaitReads",
@@ -332,8 +332,8 @@ package struct ReplicationControl: Sendable {
             "hintedItemsAreReported",
             NodeRules(.without(\.reportsHintedItems)),
             breaks: .equalReplicas,
-            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000; run 2000; pause n1; run 1600; "
-                + "stopWrites; resume n1; settle 60000; run 2000; compareReadItems n1"
+            in: "nodes=3 replicas=1 clients=40 keys=4000 values=4000 memory=1500000 seed=4; run 2000; pause n1; "
+                + "run 1600; stopWrites; resume n1; settle 60000; run 2000; compareReadItems n1"
         ),
         ReplicationControl(
             "accessHintsAreRepeated",
