@@ -143,42 +143,11 @@ import Testing
         #expect(moved.join <= 1.5 && moved.leave <= 1.5, "seeds \(seeds): \(moved)")
     }
 
-    @Test func `a difference names exactly who gains and loses`() {
-        let members = randomMembers(9, seed: 11, zone: { "z\($0 % 3)" })
-        let old = Ring(members: Array(members.dropLast(2)), replicas: 1)
-        let new = Ring(members: Array(members.dropFirst()), replicas: 2)
-        let difference = RingDifference(from: old, to: new)
-        var moved = 0
-        var primaries = 0
-        var changes = difference.changes[...]
-        for slice in 0..<Slice.count {
-            let before = old.owners(of: slice).map { old.members[Int($0)].id }
-            let after = new.owners(of: slice).map { new.members[Int($0)].id }
-            let gains = Set(after).subtracting(before)
-            let losses = Set(before).subtracting(after)
-            moved += gains.count
-            primaries += before[0] == after[0] ? 0 : 1
-            guard !gains.isEmpty || !losses.isEmpty || before[0] != after[0] else { continue }
-            let change = changes.removeFirst()
-            if change.slice != slice || Set(change.gains) != gains || Set(change.losses) != losses
-                || change.primaryBefore != before[0] || change.primaryAfter != after[0]
-            {
-                Issue.record("\(change) is not the change from \(before) to \(after)")
-            }
-        }
-        #expect(changes.isEmpty)
-        #expect(difference.replicasMoved == moved)
-        #expect(difference.primariesMoved == primaries)
-    }
-
     @Test func `equal rings do not differ and an empty one differs in everything`() {
         let ring = Ring(members: randomMembers(3, seed: 12), replicas: 1)
         let none = RingDifference(from: ring, to: ring)
-        #expect(none.changes.isEmpty && none.replicasMoved == 0 && none.replicasMovedMin == 0)
+        #expect(none.replicasMoved == 0 && none.replicasMovedMin == 0)
         let start = RingDifference(from: Ring(members: [], replicas: 1), to: ring)
         #expect(start.replicasMoved == 2 * Slice.count && start.replicasMovedMin == 2 * Slice.count)
-        #expect(start.primariesMoved == Slice.count)
-        let end = RingDifference(from: ring, to: Ring(members: [], replicas: 1))
-        #expect(end.replicasMoved == 0 && end.changes.allSatisfy { $0.losses.count == 2 && $0.primaryAfter == nil })
     }
 }

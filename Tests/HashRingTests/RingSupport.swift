@@ -13,6 +13,40 @@ func randomMembers(
     return (0..<count).map { RingMember(id: NodeID(using: &random), weight: weight($0), zone: zone($0)) }
 }
 
+extension Ring {
+    /// The first owner of a slice as an index into `members`; nil without members.
+    func preferredPrimary(of slice: Int) -> UInt16? { owners(of: slice).first }
+
+    /// The members' shares of all replicas, in 65,536ths of a slice; what `ownedSlices(of:)` approximates.
+    func fairShares() -> [UInt64] {
+        guard !members.isEmpty else { return [] }
+        return FairShare.ownedSlices(
+            weights: members.map { UInt64($0.weight) },
+            zones: Placement.zoneNumbers(of: members),
+            ownerCount: ownerCount
+        )
+    }
+}
+
+/// The replicas that a change of the ring copies.
+struct RingDifference {
+    let replicasMoved: Int
+    /// Those that bring every node from its old fair share to its new one.
+    ///
+    /// Counts stray up to 3 % from fair shares, so `replicasMoved` may be a little less.
+    let replicasMovedMin: Int
+
+    init(from old: Ring, to new: Ring) {
+        replicasMoved = (0..<Slice.count).reduce(0) { sum, slice in
+            let before = old.owners(of: slice).map { old.members[Int($0)].id }
+            return sum + new.owners(of: slice).count { !before.contains(new.members[Int($0)].id) }
+        }
+        let oldShares = Dictionary(uniqueKeysWithValues: zip(old.members.map(\.id), old.fairShares()))
+        let gained = zip(new.members, new.fairShares()).map { $1 - min($1, oldShares[$0.id] ?? 0) }.reduce(0, +)
+        replicasMovedMin = Int((gained + 32_768) / 65_536)
+    }
+}
+
 /// The smallest and largest load of any member relative to its fair share, for primaries and for all replicas.
 struct LoadSpread {
     var primaries = (least: Double.infinity, most: 0.0)

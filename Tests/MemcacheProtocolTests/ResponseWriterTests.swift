@@ -33,12 +33,11 @@ func with<Result>(_ text: String, _ body: (UnsafeRawBufferPointer) -> Result) ->
         #expect(header == "VALUE k 7 1000 0\r\n")
     }
 
-    @Test func `numbers, statistics and server errors are whole lines`() {
+    @Test func `numbers, statistics and the list of nodes are whole lines`() {
         #expect(written { ResponseWriter.number(0, to: &$0) } == "0\r\n")
         #expect(written { ResponseWriter.number(.max, to: &$0) } == "18446744073709551615\r\n")
         #expect(written { ResponseWriter.stat("curr_items", 12, to: &$0) } == "STAT curr_items 12\r\n")
         #expect(written { ResponseWriter.stat("version", "1.6.45", to: &$0) } == "STAT version 1.6.45\r\n")
-        #expect(written { ResponseWriter.serverError("no owner", to: &$0) } == "SERVER_ERROR no owner\r\n")
         let members = written { ResponseWriter.configuration("1\na|1|2\n", to: &$0) }
         #expect(members == "CONFIG cluster 0 8\r\n1\na|1|2\n\r\nEND\r\n")
     }

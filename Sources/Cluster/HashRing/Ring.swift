@@ -114,11 +114,6 @@ package struct Ring: Sendable {
         return ownerTable[slice * ownerCount..<(slice + 1) * ownerCount]
     }
 
-    /// The first owner of a slice as an index into `members`; nil without members.
-    package func preferredPrimary(of slice: Int) -> UInt16? {
-        owners(of: slice).first
-    }
-
     /// How many slices have this member, given by its index, as their primary.
     package func preferredPrimaries(of member: Int) -> Int {
         primaryCounts[member]
@@ -127,16 +122,6 @@ package struct Ring: Sendable {
     /// How many slices have this member, given by its index, among their owners.
     package func ownedSlices(of member: Int) -> Int {
         ownedCounts[member]
-    }
-
-    /// The members' shares of all replicas, in 65,536ths of a slice; what `ownedSlices(of:)` approximates.
-    func fairShares() -> [UInt64] {
-        guard !members.isEmpty else { return [] }
-        return FairShare.ownedSlices(
-            weights: members.map { UInt64($0.weight) },
-            zones: Placement.zoneNumbers(of: members),
-            ownerCount: ownerCount
-        )
     }
 
     private static func hash(of members: [RingMember], replicas: Int) -> UInt64 {

@@ -277,7 +277,6 @@ package struct MembershipStatistics: Hashable, Sendable {
     package var pullsSuppressed: UInt64 = 0
     /// Gossip rounds that the rate limit skipped or cut below the fan-out.
     package var gossipHeldBack: UInt64 = 0
-    package var updatesRetried: UInt64 = 0
     package var updatesAbandoned: UInt64 = 0
     package var stalls: UInt64 = 0
     /// The longest that a datagram lay in the inbox before it was read, in microseconds.

@@ -89,13 +89,6 @@ public enum ResponseWriter {
         buffer.append("\r\n")
     }
 
-    /// `SERVER_ERROR text`. Not for the two refusals of a store, whose words are in `ErrorReply`: clients match those.
-    public static func serverError(_ text: StaticString, to buffer: inout ByteBuffer) {
-        buffer.append("SERVER_ERROR ")
-        buffer.append(text)
-        buffer.append("\r\n")
-    }
-
     /// What `config get cluster` answers: a list for clients that find the nodes by themselves.
     public static func configuration(_ list: String, to buffer: inout ByteBuffer) {
         buffer.append("CONFIG cluster 0 ")

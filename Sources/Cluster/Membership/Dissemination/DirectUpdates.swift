@@ -31,7 +31,6 @@ struct DirectUpdates: Sendable {
     private let entryBytesMax: Int
     /// Sorted by receiver. None is empty, and each receiver is a member.
     private var outboxes: [Outbox] = []
-    private var retried: UInt64 = 0
     private var abandoned: UInt64 = 0
 
     init(_ configuration: MembershipConfiguration) {
@@ -50,7 +49,6 @@ struct DirectUpdates: Sendable {
     func isForMembers(of view: MemberView) -> Bool { outboxes.allSatisfy { view[$0.receiver]?.isTombstone == false } }
 
     func report(to statistics: inout MembershipStatistics) {
-        statistics.updatesRetried = retried
         statistics.updatesAbandoned = abandoned
     }
 
@@ -92,7 +90,6 @@ struct DirectUpdates: Sendable {
             guard let receiver = view[outbox.receiver] else {
                 preconditionFailure("\(outbox.receiver) has an outbox, but is no member")
             }
-            if outbox.tries > 0 { retried &+= 1 }
             var batch = EntryBatch(bytesMax: entryBytesMax)
             outbox.inFlight = 0
             for id in outbox.ids {

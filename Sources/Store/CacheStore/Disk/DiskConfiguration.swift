@@ -4,7 +4,6 @@ package import ClusterCore
 public struct DiskConfiguration: Hashable, Sendable {
     /// Writes begin and end at multiples of this, in the file and in memory.
     public static let blockBytes = 4096
-    public static let sizeBytesMin = 64 << 20 + blockBytes
     /// A stub cannot point further.
     public static let sizeBytesMax = 1 << 44
     /// The cleaner needs many regions to choose from.
@@ -21,7 +20,7 @@ public struct DiskConfiguration: Hashable, Sendable {
     /// For tests: items go to the disk within this time, even if the memory has room.
     public var demotesAfterMilliseconds: UInt64?
 
-    /// - Parameter sizeBytes: from `sizeBytesMin` to `sizeBytesMax`.
+    /// - Parameter sizeBytes: more than 64 MiB, and at most `sizeBytesMax`.
     public init(sizeBytes: Int, memoryBytes: Int, itemBytesMax: Int) {
         let usable = sizeBytes - Self.blockBytes
         // A large item may leave the end of a region unused.
