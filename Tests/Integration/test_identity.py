@@ -278,6 +278,7 @@ class AddressTest(RecipeTest):
 
 class SecondClusterTest(RecipeTest, NetworkTest):
     @support.long
+    @support.quiet
     def test_seeds_without_a_vote_that_restart_cut_off_start_no_second_cluster(self) -> None:
         cluster = self.cluster(7, start=False, replicas=2)
         seeds, others = cluster.nodes[:2], cluster.nodes[2:]
