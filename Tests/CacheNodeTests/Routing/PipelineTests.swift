@@ -167,6 +167,95 @@ import Testing
         _ = try forwarded(9)
     }
 
+    // MARK: - Reads between writes
+
+    /// Sends a read and then these requests, and answers the read. Returns what is sent in the second round trip.
+    private func secondTrip(_ requests: String) throws -> [TestWorker.Forwarded] {
+        client.send("get k\r\n" + requests)
+        hit(try forwarded(1)[0], 9)
+        #expect(values() == [9])
+        return try worker.takeForwarded()
+    }
+
+    private static func sets(_ numbers: ClosedRange<Int>) -> String {
+        numbers.map { "set k 0 0 \("\($0)".count)\r\n\($0)\r\nget k\r\n" }.joined()
+    }
+
+    @Test func `reads and sets in turn take two round trips`() throws {
+        let asked = try secondTrip(Self.sets(1...20))
+        #expect(asked.map(\.verb) == Array(repeating: .set, count: 20) + [.get])
+        for request in asked.dropLast() { worker.respond(request, .stored, unique: 1) }
+        hit(asked[asked.count - 1], 20)
+        #expect(values() == Array(1...20))
+    }
+
+    @Test(arguments: [
+        "set k 7 100 2\r\nab\r\ngets k\r\nmg k v f t s k c\r\nmg k s\r\ndelete k\r\nget k\r\nmg k v\r\n",
+        "ms aw== 2 b F3\r\nab\r\nmg k v f t k\r\nms k 1\r\nc\r\nmg k v k\r\nmd k\r\n",
+        "set k 0 -1 1\r\na\r\nget k\r\nset k 0 2592001 1\r\nb\r\nget k\r\nset k 0 0 1\r\nc\r\n",
+        "ms k 1 C1\r\na\r\nget k\r\nms k 1 I\r\nb\r\nmd k I\r\nmg k v\r\nset k 0 0 1\r\nc\r\n",
+        "set k 0 0 1\r\na\r\nget k\r\nadd k 0 0 1\r\nb\r\nmg k h\r\n",
+        "set k 0 0 1\r\na\r\nget k\r\nmg k h\r\nset k 0 0 1\r\nb\r\nget k\r\nmg k h\r\n",
+    ])
+    func `a gateway's replies to reads between writes are those of a single node`(requests: String) throws {
+        let (gateway, node) = (TestWorker.gateway(), TestWorker())
+        let client = TestClient(gateway)
+        client.send("get k\r\n" + requests)
+        for _ in 0..<20 {
+            try gateway.exchange(with: node)
+            client.pump()
+        }
+        #expect(client.take() == TestClient(TestWorker()).ask("get k\r\n" + requests))
+    }
+
+    @Test func `a read that begins after a set may have taken effect asks the primary`() throws {
+        client.send("set k 0 0 1\r\n1\r\n")
+        _ = try forwarded(1)
+        worker.disconnect(2)
+        client.send("get k\r\nset k 0 0 1\r\n2\r\n")
+        worker.connect(2)
+        #expect(try worker.takeForwarded().map(\.verb) == [.set, .get])
+    }
+
+    @Test func `reads behind a set that is refused make their own attempts before the next set`() throws {
+        let asked = try secondTrip(Self.sets(1...3))
+        try #require(asked.count == 4)
+        worker.respond(asked[0], .denied)
+        for request in asked.dropFirst() { worker.respondLater(request) }
+        let read = try forwarded(1)[0]
+        #expect(read.verb == .get)
+        hit(read, 9)
+        #expect(values() == [9])
+    }
+
+    @Test func `a read behind a set whose outcome stays unknown misses, and never returns the next set`() throws {
+        let asked = try secondTrip(Self.sets(1...2))
+        try #require(asked.count == 3)
+        worker.respond(asked[1], .stored, unique: 2)
+        worker.respond(asked[0], .forgotten)
+        hit(asked[2], 2)
+        #expect(client.take().hasSuffix("\r\nEND\r\nSTORED\r\nVALUE k 0 1\r\n2\r\nEND\r\n"))
+        #expect(worker.plane.bufferStatistics(worker.turn).falseMisses.timeout == 1)
+    }
+
+    @Test func `reads end with a set that is repeated at this node`() throws {
+        let asked = try secondTrip(Self.sets(1...3))
+        worker.respondNotPrimary(asked[0], named: nil)
+        for request in asked.dropFirst() { worker.respondLater(request) }
+        worker.serve(Self.slice)
+        worker.publish(Self.slice, TestWorker.own)
+        worker.pass(10)
+        #expect(values() == [1, 2, 3])
+    }
+
+    @Test func `reads for whose values the client has no room make their own attempts`() throws {
+        let set = "set k 0 0 10000\r\n\(String(repeating: "x", count: 10_000))\r\n"
+        let count = 4 * worker.plane.configuration.buffers.sessionBytes / 10_000
+        let asked = try secondTrip(set + String(repeating: "get k\r\n", count: count) + set)
+        #expect(asked.count { $0.verb == .set } == 1)
+        #expect((2...count).contains(asked.count))
+    }
+
     // MARK: - Hot restarts
 
     @Test func `in the last pause, the reads of a client that takes no replies miss, and its session is passed on`()

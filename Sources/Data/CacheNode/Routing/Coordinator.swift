@@ -175,6 +175,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
                 return finish(id, request, ReplyView(reply: .notStored), &delegate, turn.now)
             }
         }
+        if request.pointee.order.later != nil, request.pointee.isNonIdempotent {
+            ReadsBehindWrite.attach(to: request, &requests, &delegate)
+        }
         guard peer == routes.own, let shards else { return forward(id, request, to: peer, &delegate, &turn) }
         if request.pointee.isRemembered, request.pointee.mayBeDone || !request.pointee.isNonIdempotent {
             forwarder.sign(request, turn.context)
@@ -248,7 +251,11 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         case .awaitsReplicas:
             request.pointee.executeHere()
             // Such a write is not attempted again.
-            if request.pointee.isNonIdempotent { requests.leaveOrder(request) }
+            if request.pointee.order.endsReads {
+                requests.wakeFollowers(of: request)
+            } else if request.pointee.isNonIdempotent {
+                requests.leaveOrder(request)
+            }
         case .missed(let head):
             request.pointee.executeHere()
             guard head.status == .refilling else {
@@ -558,7 +565,20 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         }
         if reply.status == .unknown || request.pointee.isKept { deletes.noteEnd(of: request, reply.status, now) }
         if reply.status == .denied, !request.pointee.isNonIdempotent { requests.statistics.falseMisses.denied += 1 }
+        finishReads(behind: request, reply, &delegate, now.instant)
         requests.finish(id, reply, ending, &delegate, now.instant)
+    }
+
+    @inline(__always)
+    private mutating func finishReads(
+        behind write: Pending,
+        _ reply: ReplyView,
+        _ delegate: inout Delegate,
+        _ now: Instant
+    ) {
+        guard write.pointee.order.endsReads else { return }
+        let isOutage = routes.isInOutage(write.pointee.slice)
+        ReadsBehindWrite.finish(behind: write, reply, isOutage: isOutage, &requests, &delegate, now)
     }
 
     /// Ends a request that has no result: a read misses, and a write fails. A removal that the write timeout has cut short
@@ -581,6 +601,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             return finish(id, request, reply, as: ending, &delegate, now)
         }
         deletes.keep(request, now)
+        finishReads(behind: request, reply, &delegate, now.instant)
         requests.leaveOrder(request, hasTimedOut: true)
         delegate.finish(request, reply, .timedOut, hasRoom: requests.freeCount > 0, now.instant)
         request.pointee.detach(until: request.pointee.since.advanced(byMilliseconds: configuration.requestMilliseconds))

@@ -6,8 +6,8 @@ import ClusterCore
 // is in flight, with that write's request id as its *predecessor*. The primary executes it only if it has executed the
 // predecessor (`Predecessors`). That check alone keeps the order, whichever attempt is refused, lost or repeated.
 //
-// A write never follows a read in that way, because the read may be repeated and must not return the write.
-// `ReadOrder` keeps reads in order among themselves.
+// A write never follows a read in that way, because the read may be repeated and must not return the write. It
+// passes only reads that are never sent (`ReadsBehindWrite`). `ReadOrder` keeps reads in order among themselves.
 
 /// A pending request's place among those of its caller and key.
 struct OrderLinks<Tag> {
@@ -25,9 +25,15 @@ struct OrderLinks<Tag> {
     /// Whether it may change the item, and has not been executed here.
     fileprivate(set) var isWrite = false
     /// Whether a read that is not plain, such as `me`, lies between `earlierWrite` and this request.
-    fileprivate var followsInspection = false
+    fileprivate(set) var followsInspection = false
+    /// Whether it is a read that is not attempted, and ends with `earlierWrite`. So do all reads between them.
+    var endsWithWrite = false
     /// How many writes up to this request have had to wait for a reply with a value, since the list was empty.
     fileprivate var readWaits: UInt8 = 0
+
+    /// Whether it is a write that reads end with.
+    @inline(__always)
+    var endsReads: Bool { isWrite && later?.pointee.order.endsWithWrite == true }
 }
 
 /// What a new request finds of its caller's pending requests for the key.
@@ -60,9 +66,12 @@ struct KeyOrder<Tag>: ~Copyable {
     private let buckets = UnsafeMutablePointer<Pending?>.allocate(capacity: bucketCount)
     private let writesAwaitReads: Bool
     private let smallBytes: Int
+    /// See `ReadsBehindWrite`. Those reads would miss before their own timeout if that of writes is shorter.
+    let answersReadsFromWrites: Bool
 
     init(_ configuration: DataPlaneConfiguration) {
         (writesAwaitReads, smallBytes) = (configuration.rules.writesAwaitReads, configuration.buffers.smallBytes)
+        answersReadsFromWrites = configuration.writeMilliseconds >= configuration.readMilliseconds
         buckets.initialize(repeating: nil, count: Self.bucketCount)
     }
 
@@ -123,8 +132,20 @@ struct KeyOrder<Tag>: ~Copyable {
         request.pointee.order.earlierWrite = last.pointee.order.isWrite ? last : last.pointee.order.earlierWrite
         request.pointee.order.followsInspection =
             !last.pointee.order.isWrite && (!last.pointee.isPlainRead || last.pointee.order.followsInspection)
-        request.pointee.order.readWaits = isWrite && !last.pointee.isNonIdempotent ? min(waits, .max - 1) + 1 : waits
+        request.pointee.order.readWaits = waits
+        if isWrite, !last.pointee.isNonIdempotent {
+            request.pointee.order.readWaits = waits > 0 && mayPassReads(request) ? waits : min(waits, .max - 1) + 1
+        }
         ReadOrder.noteAppended(request)
+    }
+
+    /// Whether the reads right before a write can be expected to end with the write before them.
+    @inline(never)
+    private func mayPassReads(_ write: Pending) -> Bool {
+        guard answersReadsFromWrites, !write.pointee.order.followsInspection,
+            let earlier = write.pointee.order.earlierWrite, earlier.pointee.isUnsent
+        else { return false }
+        return earlier.pointee.decodedFrame.determinesItem && write.pointee.decodedFrame.determinesItem
     }
 
     /// Returns the next request of its list.
@@ -159,8 +180,9 @@ struct KeyOrder<Tag>: ~Copyable {
     /// The request that has to take effect first, if it is still pending.
     @inline(__always)
     func obstacle(to request: Pending) -> Pending? {
-        request.pointee.order.isWrite && writesAwaitReads
-            ? request.pointee.order.earlier : request.pointee.order.earlierWrite
+        guard let earlier = request.pointee.order.earlier else { return nil }
+        return request.pointee.order.isWrite && writesAwaitReads && !earlier.pointee.order.endsWithWrite
+            ? earlier : request.pointee.order.earlierWrite
     }
 
     /// A write has been answered. If it has used up its sends in search of the primary, those behind it get theirs back.
@@ -175,8 +197,10 @@ struct KeyOrder<Tag>: ~Copyable {
 
     @inline(__always)
     func clearance(of request: Pending) -> Clearance {
-        if request.pointee.reads.isHeld { return .wait }
+        if request.pointee.reads.isHeld || request.pointee.order.endsWithWrite { return .wait }
         guard let write = obstacle(to: request) else { return .free }
+        // It has taken effect here, and stays in the list only for the reads that end with it.
+        if write.pointee.isNonIdempotent, case .executing = write.pointee.state { return .free }
         guard write.pointee.isNonIdempotent, case .forwarded(let peer) = write.pointee.state,
             request.pointee.sendCount < write.pointee.sendCount, write.pointee.sendCount <= Self.sendsMax
         else { return .wait }

@@ -260,11 +260,7 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     /// Suspends a request's time limit, and lets it wait for an earlier one.
     mutating func awaitEarlierRequest(_ id: UInt64, _ request: Pending, _ delegate: inout Delegate, _ now: Instant) {
         // The earlier reads may need its memory and its place in the window.
-        if request.pointee.reads.isHeld, request.pointee.transferBytes > 0 {
-            leaveWindow(request, answeredAt: nil)
-            delegate.release(valueBytes: request.pointee.transferBytes, for: request.pointee.tag)
-            request.pointee.forgetValue(allowanceBytes: configuration.buffers.tinyBytes)
-        }
+        if request.pointee.reads.isHeld { releaseRoom(of: request, &delegate) }
         request.pointee.suspendDeadline(now)
         wait(id, request, for: .earlierRequest)
     }
@@ -402,14 +398,28 @@ struct OpenRequests<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         _ delegate: inout Delegate,
         _ now: Instant
     ) -> Bool {
-        guard valueBytes > max(request.pointee.transferBytes, configuration.buffers.tinyBytes) else { return true }
-        guard request.pointee.transferBytes == 0, delegate.reserve(valueBytes: valueBytes, for: request.pointee.tag)
-        else {
-            deferValue(id, request, valueBytes: valueBytes, &delegate, now)
+        if secureRoom(for: request, valueBytes: valueBytes, &delegate) { return true }
+        deferValue(id, request, valueBytes: valueBytes, &delegate, now)
+        return false
+    }
+
+    /// Makes sure that a read's value of this length will not be dropped. Returns false if its caller has no room.
+    func secureRoom(for read: Pending, valueBytes: Int, _ delegate: inout Delegate) -> Bool {
+        guard read.pointee.returnsValue, valueBytes > max(read.pointee.transferBytes, configuration.buffers.tinyBytes)
+        else { return true }
+        guard read.pointee.transferBytes == 0, delegate.reserve(valueBytes: valueBytes, for: read.pointee.tag) else {
             return false
         }
-        request.pointee.expectValue(of: valueBytes)
+        read.pointee.expectValue(of: valueBytes)
         return true
+    }
+
+    /// Gives back a read's memory and its place in the window.
+    mutating func releaseRoom(of read: Pending, _ delegate: inout Delegate) {
+        guard read.pointee.transferBytes > 0 else { return }
+        leaveWindow(read, answeredAt: nil)
+        delegate.release(valueBytes: read.pointee.transferBytes, for: read.pointee.tag)
+        read.pointee.forgetValue(allowanceBytes: configuration.buffers.tinyBytes)
     }
 
     /// Keeps only the size of a read's value. The read is repeated when its caller has reserved room for it.

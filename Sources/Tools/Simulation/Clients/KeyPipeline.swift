@@ -39,10 +39,12 @@ struct KeyPipeline {
         // Each write waits for the reads before it, so only a pipeline without them is in flight all at once.
         let hasReads = Bool.random(using: &random)
         let count = Int.random(in: 2...Self.countMax, using: &random)
+        // Reads between sets and deletes end with those writes.
+        let kinds = hasReads && count % 4 == 0 ? [0, 1, 8, 20, 21, 22] : Array(0..<(hasReads ? 26 : 20))
         return (0..<count).map { index in
             let value = UInt64.random(in: 1000...9999, using: &random) * 1000
             let (step, text): (Step, String) =
-                switch index == count - 1 ? 20 : Int.random(in: 0..<(hasReads ? 26 : 20), using: &random) {
+                switch index == count - 1 ? 20 : kinds[Int.random(in: kinds.indices, using: &random)] {
                 case 0..<3: (.set(value), "set \(key) 0 0 7\r\n\(value)")
                 case 3..<8: (.add(value), "add \(key) 0 0 7\r\n\(value)")
                 case 8..<11: (.delete, "delete \(key)")
