@@ -24,12 +24,6 @@ struct HeldKeys: ~Copyable {
         var isUnreadWrite = false
     }
 
-    /// Whether a first read's grant has answered a read.
-    enum Trial {
-        case unused
-        case used
-    }
-
     struct Entry {
         fileprivate(set) var hash: UInt64 = 0
         /// The CAS unique that the last reads have found; 0 for a miss.
@@ -43,19 +37,19 @@ struct HeldKeys: ~Copyable {
         var writeID: UInt64 = 0
         /// With a grant, the local reads that are not reported yet. Otherwise the reads that have found `unique`.
         var reads: UInt32 = 0
-        /// The index of the `FirstReadBudget` of its prefix.
+        /// The index of the `GrantBudget` of its prefix.
         fileprivate(set) var budget: UInt8 = 0
         /// Requests in a row that brought no grant.
         var refusals: UInt8 = 0
         /// Why a read asks for the key once it has no grant: `firstRead`, `stable` or `refetch`.
         var reason = GrantRequest.Reason.firstRead
-        /// Nil unless it was asked for with a first read, and has not been renewed since.
-        var trial: Trial?
+        /// Whether it was asked for with a first read, and its grant has answered no read yet.
+        var isUnused = false
         var grant: Grant?
 
         /// Ends the grant because the key changes.
         mutating func revoke(now: Instant) {
-            (grant, writeID, reads, askAt, trial) = (nil, 0, 0, now, nil)
+            (grant, writeID, reads, askAt, isUnused) = (nil, 0, 0, now, false)
         }
 
         /// Ends a grant that has run out without a change of the key.
@@ -113,7 +107,7 @@ struct HeldKeys: ~Copyable {
         var (victim, least) = (UnsafeMutablePointer<Entry>?.none, (UInt32.max, Instant.distantFuture))
         for way in 0..<Self.ways {
             let isIdle = set[way].hash == 0 || now.milliseconds(since: set[way].readAt) >= Self.idleMilliseconds
-            guard isIdle || set[way].grant == nil || set[way].trial == .unused else { continue }
+            guard isIdle || set[way].grant == nil || set[way].isUnused else { continue }
             let rank = (isIdle ? 0 : min(set[way].reads, 2), set[way].readAt)
             if rank < least { (victim, least) = (set + way, rank) }
         }

@@ -21,6 +21,8 @@ struct LocalReads: ~Copyable {
     private static var askMilliseconds: UInt64 { 1000 }
     /// An item is not read locally in the last moments of its life, for which the nodes' times may differ.
     private static var expiryMarginMilliseconds: UInt64 { 300 }
+    /// More revocations in one frame come from a flush, a handoff or a pipeline, which waits only once for all of them.
+    private static var delayedWritesMax: Int { 16 }
     /// With up to this many nodes, a read renews the leases of all.
     private static var sharedRenewalsMax: Int { 4 }
 
@@ -37,7 +39,7 @@ struct LocalReads: ~Copyable {
     /// By the number of the peer.
     private var leases: [LinkLease] = []
     private var renewals = GrantRenewals()
-    private var budgets = Array(repeating: FirstReadBudget(), count: HeldKeys.budgetCount)
+    private var budgets = Array(repeating: GrantBudget(), count: HeldKeys.budgetCount)
     /// That of the last grant request.
     private var token: UInt64 = 0
 
@@ -105,8 +107,10 @@ struct LocalReads: ~Copyable {
             return nil
         }
         guard item.value.count <= valueBytesMax else { return nil }
-        if entry.pointee.trial == .unused || grant.isUnreadWrite { noteFirstUse(entry, key, routes, &turn) }
+        if grant.isUnreadWrite { reportFirstRead(entry, key, routes, &turn) }
+        entry.pointee.isUnused = false
         if frame.verb == .metaGet, grant.isOwnWrite, grant.expiry != 0 { return nil }
+        budgets[Int(entry.pointee.budget)].noteRead(after: entry.pointee.reads)
         entry.pointee.reads &+= 1
         leases[index].countRead(isHit: !grant.isMiss)
         counters.localReads &+= 1
@@ -151,19 +155,14 @@ struct LocalReads: ~Copyable {
         keys.find(hash) ?? keys.insert(key, hash: hash, token: token, now: now)
     }
 
+    /// The node has to learn that the result of a write was read, and its answer has the exact expiry.
     @inline(never)
-    private mutating func noteFirstUse(
+    private mutating func reportFirstRead(
         _ entry: Entry,
         _ key: NearKey,
         _ routes: borrowing RouteTable,
         _ turn: inout Turn
     ) {
-        if entry.pointee.trial == .unused {
-            entry.pointee.trial = .used
-            budgets[Int(entry.pointee.budget)].noteUse()
-        }
-        guard entry.pointee.grant?.isUnreadWrite == true else { return }
-        // The node has to learn that the item was read, and its answer has the exact expiry.
         entry.pointee.grant?.isUnreadWrite = false
         renew(entry, key, routes, &turn)
     }
@@ -255,7 +254,13 @@ struct LocalReads: ~Copyable {
             return
         }
         let index = index(of: peer)
-        guard let reason = reason(toAsk: entry, index, now) else { return }
+        guard let reason = reason(toAsk: entry, now) else { return }
+        // Without a lease no grant request follows, and the lease is asked for at most once in its pause.
+        let isFree = reason == .unconditional || !leases[index].isAccepted
+        guard isFree || budgets[Int(entry.pointee.budget)].admit(reason) else {
+            entry.pointee.reason = .stable
+            return
+        }
         if leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
         guard leases[index].isAccepted else { return }
         var request = makeRequest(reason, for: NearKey(key, hash: hash), turn.now)
@@ -266,11 +271,11 @@ struct LocalReads: ~Copyable {
         let pause = min(max(afterMilliseconds, 2), Self.askMilliseconds) &<< UInt64(entry.pointee.refusals)
         entry.pointee.askAt = now.advanced(byMilliseconds: pause)
         entry.pointee.refusals = min(entry.pointee.refusals + 1, 6)
-        (entry.pointee.reason, entry.pointee.trial) = (.stable, reason == .firstRead ? .unused : nil)
+        (entry.pointee.reason, entry.pointee.isUnused) = (.stable, reason == .firstRead)
     }
 
-    /// Nil if a read of this key, which has no grant, is not to ask for one.
-    private mutating func reason(toAsk entry: Entry, _ index: Int, _ now: Instant) -> GrantRequest.Reason? {
+    /// Nil if a read of this key, which has no grant, has no reason to ask for one.
+    private func reason(toAsk entry: Entry, _ now: Instant) -> GrantRequest.Reason? {
         let isDue = entry.pointee.askAt <= now
         if afterMilliseconds == 0 { return isDue ? .unconditional : nil }
         if entry.pointee.reads >= Self.readsMin, isDue { return .stable }
@@ -278,11 +283,7 @@ struct LocalReads: ~Copyable {
         guard afterMilliseconds <= Self.askMilliseconds else { return nil }
         if entry.pointee.reason == .refetch { return .refetch }
         let isForgotten = isDue && now.milliseconds(since: entry.pointee.readAt) > ShardGrants.milliseconds
-        guard entry.pointee.reason == .firstRead || isForgotten else { return nil }
-        // Without a lease no grant request follows, and the lease is asked for at most once in its pause.
-        if !leases[index].isAccepted || budgets[Int(entry.pointee.budget)].admitRequest() { return .firstRead }
-        entry.pointee.reason = .stable
-        return nil
+        return entry.pointee.reason == .firstRead || isForgotten ? .firstRead : nil
     }
 
     /// Handles the read of a state whose grant may be due for renewal. Its age is in milliseconds.
@@ -309,7 +310,7 @@ struct LocalReads: ~Copyable {
         var request = makeRequest(.renewal, for: key, turn.now)
         (request.unique, request.reads) = (entry.pointee.unique, entry.pointee.reads)
         renewals.add(request, for: peer, &turn)
-        (entry.pointee.reads, entry.pointee.trial) = (0, entry.pointee.trial == .unused ? .unused : nil)
+        entry.pointee.reads = 0
         entry.pointee.askAt = turn.now.instant.advanced(byMilliseconds: Self.askMilliseconds)
     }
 
@@ -351,12 +352,11 @@ struct LocalReads: ~Copyable {
     }
 
     mutating func receive(_ frame: LeaseFrame, from peer: PeerNumber, _ turn: inout Turn) {
+        // A revocation that comes with a lease has found none to wait for.
+        let hasDelayedWrites = frame.token == 0 && frame.revoked.count <= Self.delayedWritesMax
         for hash in frame.revoked {
             guard let entry = keys.find(hash), let grant = entry.pointee.grant, grant.peer == peer else { continue }
-            // A revocation that comes with a lease has found none to wait for.
-            if entry.pointee.trial != nil || grant.isUnreadWrite {
-                budgets[Int(entry.pointee.budget)].noteWaste(hasDelayedWrite: frame.token == 0)
-            }
+            budgets[Int(entry.pointee.budget)].noteRevocation(hasDelayedWrite: hasDelayedWrites)
             entry.pointee.revoke(now: turn.now.instant)
         }
         let index = index(of: peer)
