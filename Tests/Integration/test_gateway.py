@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import pathlib
+import re
+import select
 import shutil
 import signal
 import socket
@@ -59,6 +62,34 @@ class GatewayTest(Gateways):
         soon("no gateway is counted", lambda: not cluster.status("n1").get("gateways"))
 
     @support.long
+    def test_a_request_on_a_unix_socket_wakes_the_worker_once_also_after_a_blocked_send(self) -> None:
+        path = str(self.directory / "client.sock")
+        gateway = self.gateway(self.cluster(1), "--unix-socket", path, "--workers", 1)
+        tasks = pathlib.Path(f"/proc/{gateway.pid}/task").iterdir()
+        (worker,) = (task for task in tasks if "worker" in (task / "comm").read_text())
+        client = self.enterContext(socket.socket(socket.AF_UNIX))
+        client.settimeout(30)
+        client.connect(path)
+        replies = self.enterContext(client.makefile("rb"))
+
+        def wait_for_sleep() -> int:
+            poll("a sleeping worker", time.monotonic() + 30, lambda: " S " in (worker / "stat").read_text(), 0.0001)
+            return int(re.findall(r"\nvoluntary_ctxt_switches:\s*(\d+)", (worker / "status").read_text())[0])
+
+        def wakeups() -> int:
+            client.sendall(b"mn\r\n")
+            select.select([client], [], [], 30)
+            before = wait_for_sleep()
+            self.assertEqual(replies.readline(), b"MN\r\n")
+            return wait_for_sleep() - before
+
+        # Timers wake the worker too, but seldom while a reply is being read.
+        self.assertLess(sum(wakeups() > 0 for _ in range(100)), 50)
+        value = b"v" * 900_000
+        client.sendall(b"ms large 900000 q\r\n" + value + b"\r\nmg large v\r\n")
+        self.assertEqual((replies.readline(), replies.readline()), (b"VA 900000\r\n", value + b"\r\n"))
+        self.assertLess(sum(wakeups() > 0 for _ in range(100)), 50)
+
     def test_a_set_that_is_too_large_for_the_nodes_removes_the_old_value(self) -> None:
         talk = self.talk(self.gateway(self.cluster(1, replicas=0), "--max-item-size", "4M").client)
         self.assertEqual(talk.set("page", "old"), "STORED")

@@ -68,6 +68,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// The next deadline, apart from the sweep and the heartbeats to gateways.
     private var workAt = Instant(nanoseconds: 0)
     private var tellAt = Instant(nanoseconds: 0)
+    /// A poll that began after this has returned all its events, so it has covered the connections opened until then.
+    private(set) var polledAfter = Instant(nanoseconds: 0)
     private var messages: [WorkerPort.Message] = []
     /// This iteration's results while they are being delivered.
     private var completions: [Turn.Completion] = []
@@ -155,6 +157,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             // An idle worker wakes often, to tell sleep from a stall. For that it only has to read its clocks.
             if loop.hasTimedOut, now.instant < dueAt { checkClocks() } else { dueAt = advance() }
             if loop.eventCount < EventLoop.eventsPerTurnMax {
+                polledAfter = beforePoll
                 plane.pointee.noteSocketsEmpty(at: beforePoll, now: now.instant)
             }
             beforePoll = now.instant
@@ -551,7 +554,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             }
             connection.registration = try loop.add(
                 client.descriptor,
-                interest: [.readable, .writable, .peerClosed, .edges],
+                interest: ClientConnection.interest,
                 handler: connection
             )
             connection.position = connections.count

@@ -8,8 +8,8 @@ import TLS
 
 /// One client's socket: feeds its input to a session, sends the session's output, and closes between requests.
 ///
-/// The socket is registered once, edge-triggered, and the connection tracks its unfinished work. So the only system
-/// calls are reads and sends, and a client that is not being read causes no wake-ups.
+/// The socket is edge-triggered, and the connection tracks its unfinished work. So a request's only system calls are a read
+/// and a send, and a client that is not being read causes no wake-ups.
 ///
 /// An idle connection has no buffers. Requests are read into the worker's buffer. Incomplete requests and replies use
 /// buffers borrowed from a pool.
@@ -20,6 +20,8 @@ final class ClientConnection: EventHandler {
     static let shortReadBytesMax = 8 * 1024
     /// Room that the input of a busy connection keeps beyond what it needs.
     static let spareInputBytesMax = 256 * 1024
+    /// `.writable` is added only after an incomplete send, because a unix socket reports it whenever the client reads a reply.
+    static var interest: Interest { [.readable, .peerClosed, .edges] }
 
     let descriptor: Int32
     /// The worker outlives its connections: it closes them before it ends.
@@ -35,10 +37,10 @@ final class ClientConnection: EventHandler {
     private(set) var isClosed = false
     /// The kernel may have something to be read.
     private var isReadable = false
-    /// The loop has polled the socket. Its first event comes at once, since it is writable.
-    private var isPolled = false
     /// The last send was incomplete, so the connection waits for a writable event.
     private var isBlocked = false
+    /// The registration includes `.writable`: from an incomplete send until a complete one.
+    private var watchesWritable = false
     /// The client has closed its side, and all it sent has been read.
     private var isAtEnd = false
     /// The worker flushes it at the end of this iteration.
@@ -128,7 +130,6 @@ final class ClientConnection: EventHandler {
             return shutDown(worker)
         }
         noteNoInput(worker)
-        isPolled = true
         if events.contains(.peerClosed) { worker.noteClose(of: session) }
         if events.contains(.readable) || events.contains(.peerClosed) {
             isReadable = true
@@ -143,7 +144,7 @@ final class ClientConnection: EventHandler {
     /// Tells the data plane if the last poll found the socket empty, and no input is left here.
     @inline(__always)
     func noteNoInput(_ worker: Worker) {
-        if isPolled, !isReadable, input.pointee.isEmpty { worker.noteNoInput(of: session) }
+        if openedAt <= worker.polledAfter, !isReadable, input.pointee.isEmpty { worker.noteNoInput(of: session) }
     }
 
     /// Whether the client has yet to log in or to complete its TLS handshake.
@@ -304,6 +305,10 @@ final class ClientConnection: EventHandler {
             case .wouldBlock: isBlocked = true
             case .failed: return shutDown(worker)
             }
+        }
+        if watchesWritable != isBlocked, let registration {
+            watchesWritable = isBlocked
+            worker.loop.change(registration, interest: isBlocked ? Self.interest.union(.writable) : Self.interest)
         }
         if isBlocked {
             // If the send stays blocked, `idleTimeout` or TCP keep-alive closes the connection.
