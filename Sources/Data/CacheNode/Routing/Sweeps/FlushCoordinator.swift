@@ -16,6 +16,8 @@ import PeerProtocol
 // by prefix records a rule, and waits while a slice has too many of those.
 
 /// One flush, asked for by a client, or by another node for the slices that this one serves.
+///
+/// Loops over slices belong in its methods. Outside, the compiler may copy the whole flush to read one slice's progress.
 private struct Flush<Tag> {
     enum Requester {
         case client(Tag)
@@ -132,7 +134,8 @@ private struct Flush<Tag> {
         let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
             let flush = scope.flush(in: shard, exptime: exptime, turn.now)
-            if flush.tenant != nil, !shard.isRepeated(flush, in: slice) { looked = shard.itemCount(of: slice) }
+            if flush.tenant != nil { looked = shard.itemCount(of: slice) }
+            if looked > 0, shard.isRepeated(flush, in: slice) { looked = 0 }
             return shard.flush(slice, flush, origin: origin, &turn)
         }
         switch execution {
@@ -146,12 +149,46 @@ private struct Flush<Tag> {
         return scope.filter.map { Self.itemsPerRule + $0.encodedBytes / 8 } ?? looked
     }
 
-    /// Ends an inquiry, and marks the slices that it has not flushed as `missing` again.
-    mutating func end(_ index: Int) {
-        for slice in inquiries.remove(at: index).slices where slices[slice] == .elsewhere {
-            change(slice, to: .missing)
-        }
+    /// Records the outcome of a slice that has waited for its replicas. Returns false if it has not.
+    mutating func complete(_ slice: Int, isDone: Bool) -> Bool {
+        guard slices[slice] == .here else { return false }
+        let undone: Progress = if case .client = requester { .missing } else { .elsewhere }
+        change(slice, to: isDone ? .flushed : undone)
+        return true
     }
+
+    /// The `missing` slices of each other primary, by the value of its number.
+    func missingSlices(_ topology: Topology) -> [[Int]] {
+        let (primaries, own) = (topology.primaries, topology.own)
+        var lists: [[Int]] = []
+        for slice in 0..<Slice.count where slices[slice] == .missing {
+            let primary = primaries[slice]
+            if primary == own || primary == .none { continue }
+            while lists.count <= Int(primary.value) { lists.append([]) }
+            lists[Int(primary.value)].append(slice)
+        }
+        return lists
+    }
+
+    /// Records a request to another primary, and returns the request's value.
+    mutating func begin(_ inquiry: Inquiry, epochs: [UInt32]) -> ByteBuffer {
+        var list = ByteBuffer(capacity: inquiry.slices.count * 6)
+        scope.filter?.append(to: &list)
+        for slice in inquiry.slices {
+            FlushList.append(SliceEpoch(slice: slice, epoch: epochs[slice]), to: &list)
+            change(slice, to: .elsewhere)
+        }
+        inquiries.append(inquiry)
+        return list
+    }
+
+    /// Records the outcome of those slices that are still left to another node.
+    mutating func settle(_ list: some Sequence<Int>, as progress: Progress) {
+        for slice in list where slices[slice] == .elsewhere { change(slice, to: progress) }
+    }
+
+    /// Ends an inquiry, and marks the slices that it has not flushed as `missing` again.
+    mutating func end(_ index: Int) { settle(inquiries.remove(at: index).slices, as: .missing) }
 }
 
 /// The flushes that a worker has under way. Calls that can end a client's flush report it through `finish`, with the flush's
@@ -278,22 +315,12 @@ struct FlushCoordinator<Tag>: ~Copyable {
         guard flushes[index].missingCount > 0 else { return }
         flushes[index].nextInquiry = turn.now.instant.advanced(byMilliseconds: Flush<Tag>.retryMilliseconds)
         let topology = routes.topology
-        var slices: [PeerNumber: [Int]] = [:]
-        for slice in 0..<Slice.count where flushes[index].slices[slice] == .missing {
-            let primary = topology.primaries[slice]
-            if primary != topology.own { slices[primary, default: []].append(slice) }
-        }
-        for peer in slices.keys.sorted() {
-            guard routes.canAsk(peer), let theirs = slices[peer] else { continue }
+        for (number, slices) in flushes[index].missingSlices(topology).enumerated() where !slices.isEmpty {
+            let peer = PeerNumber(UInt32(number))
+            guard routes.canAsk(peer) else { continue }
             inquiryCounter = (inquiryCounter + 1) & (1 << Flush<Tag>.partBits - 1)
             let id = flushes[index].mark | inquiryCounter
-            var list = ByteBuffer(capacity: theirs.count * 6)
-            flushes[index].scope.filter?.append(to: &list)
-            for slice in theirs {
-                FlushList.append(SliceEpoch(slice: slice, epoch: topology.epochs[slice]), to: &list)
-                flushes[index].change(slice, to: .elsewhere)
-            }
-            flushes[index].inquiries.append(Flush<Tag>.Inquiry(id: id, peer: peer, slices: theirs))
+            let list = flushes[index].begin(.init(id: id, peer: peer, slices: slices), epochs: topology.epochs)
             let (exptime, scope) = (flushes[index].exptime, flushes[index].scope)
             var prefix = ByteBuffer(capacity: 8)
             prefix.append(scope.key)
@@ -315,15 +342,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     mutating func complete(_ id: UInt64, _ reply: PeerReply, _ turn: inout Turn, finish: Finish) {
         guard let index = index(ofFlush: id) else { return }
         let slice = Int(truncatingIfNeeded: id) & (Slice.count - 1)
-        guard flushes[index].slices[slice] == .here else { return }
-        if case .done = reply {
-            flushes[index].change(slice, to: .flushed)
-        } else if case .client = flushes[index].requester {
-            flushes[index].change(slice, to: .missing)
-        } else {
-            flushes[index].change(slice, to: .elsewhere)
-        }
-        finishOrSchedule(index, &turn, finish)
+        if flushes[index].complete(slice, isDone: reply == .done) { finishOrSchedule(index, &turn, finish) }
     }
 
     /// Handles a response that lists the slices which another node has flushed.
@@ -334,9 +353,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         let reply = response.reply
         if reply == .later { flushes[index].hasAwaitedSweep = true }
         if reply == .done || reply == .later, let slices = try? FlushedSlices(response.value) {
-            for slice in slices where flushes[index].slices[slice] == .elsewhere {
-                flushes[index].change(slice, to: .flushed)
-            }
+            flushes[index].settle(slices, as: .flushed)
         }
         if case .denied(let denial) = reply, case .client(let tag) = flushes[index].requester {
             flushes.remove(at: index)
@@ -352,12 +369,11 @@ struct FlushCoordinator<Tag>: ~Copyable {
             for inquiry in flushes[index].inquiries.indices {
                 let asked = flushes[index].inquiries[inquiry]
                 let moved = asked.slices.filter {
-                    let primary = topology.primaries[$0]
-                    return primary != asked.peer && primary != .none && flushes[index].slices[$0] == .elsewhere
+                    topology.primaries[$0] != asked.peer && topology.primaries[$0] != .none
                 }
-                if moved.isEmpty { continue }
-                for slice in moved { flushes[index].change(slice, to: .missing) }
-                nextDeadline = min(nextDeadline, context.now.instant)
+                let missingCount = flushes[index].missingCount
+                flushes[index].settle(moved, as: .missing)
+                if flushes[index].missingCount > missingCount { nextDeadline = min(nextDeadline, context.now.instant) }
             }
         }
     }
