@@ -88,6 +88,7 @@ package struct ControlPlane: ~Copyable {
     package mutating func adopt(_ settings: ChangeableSettings) {
         cluster.adopt(settings)
         reporter.adopt(settings)
+        ticks.requestWork()
     }
 
     mutating func drawRandom() -> UInt64 { random.next() }
@@ -137,7 +138,7 @@ package struct ControlPlane: ~Copyable {
         }
         if let checker = requests.checker, checker.nextRound <= call.now.instant { advanceDoctorCheck(&call) }
         if ticks.mayRun(at: call.now.instant) {
-            tick(&call)
+            if ticks.takeWork(cluster, now: call.now.instant) { tick(&call) }
             let isBusy = !lifecycle.hadReplicas || drains.isRunning || requests.isOrderWaiting
             ticks.scheduleNext(cluster, isStopping: lifecycle.isStopping, isBusy: isBusy, now: call.now.instant)
         }

@@ -12,8 +12,15 @@ struct TickSchedule: Sendable {
     private(set) var pauses: OwnPauses
     /// When clients were last active, or an event last brought a tick forward.
     private var activeAt: Instant
+    /// When a tick last had an event or an operation to follow up, or found the node without a lease.
+    private var changedAt: Instant
+    /// The ticks that do their work while nothing changes.
+    private var working: Routine
 
-    init(now: Instant) { (ticking, pauses, activeAt) = (Routine(due: now), OwnPauses(now: now), now) }
+    init(now: Instant) {
+        (ticking, working, pauses) = (Routine(due: now), Routine(due: now), OwnPauses(now: now))
+        (activeAt, changedAt) = (now, now)
+    }
 
     var due: Instant { ticking.due }
 
@@ -21,6 +28,19 @@ struct TickSchedule: Sendable {
 
     /// Notes that the control thread runs. If it is late for a tick, it was paused.
     mutating func noteCall(now: Instant) { pauses.noteCall(due: ticking.due, now: now) }
+
+    /// Whether a tick that runs now has to do its work. While nothing changes, most ticks only show that the thread runs.
+    mutating func takeWork(_ cluster: borrowing ClusterState, now: Instant) -> Bool {
+        if !areMembersSettled || cluster.leaseUntil <= now { changedAt = now }
+        guard now.milliseconds(since: changedAt) < Self.quietAfterMilliseconds || working.mayRun(at: now) else {
+            return false
+        }
+        working.repeats(after: cluster.configuration.reportMilliseconds, from: now)
+        return true
+    }
+
+    /// Has the next tick do its work.
+    mutating func requestWork() { working.bringForward(to: Instant(nanoseconds: 0)) }
 
     /// A tick has refreshed the ring and the log's members. Later ticks skip that if all members are well.
     mutating func noteRefresh(_ cluster: borrowing ClusterState, isStopping: Bool) {
@@ -38,6 +58,7 @@ struct TickSchedule: Sendable {
                 isUnused ? cluster.configuration.reportMilliseconds : cluster.configuration.quietTickMilliseconds
             ticking.repeats(after: interval, from: now)
         } else {
+            changedAt = now
             ticking = Routine(due: Self.soon(cluster, isStopping: isStopping, now: now))
         }
     }
@@ -45,7 +66,7 @@ struct TickSchedule: Sendable {
     mutating func bringForward(_ cluster: borrowing ClusterState, isStopping: Bool, concernsMembers: Bool, now: Instant)
     {
         if concernsMembers { areMembersSettled = false }
-        activeAt = now
+        (activeAt, changedAt) = (now, now)
         ticking.bringForward(to: Self.soon(cluster, isStopping: isStopping, now: now))
     }
 

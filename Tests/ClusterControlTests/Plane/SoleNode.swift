@@ -61,6 +61,11 @@ final class SoleNode {
         try #require(isSettled, "the node has not settled after \(milliseconds) ms")
     }
 
+    func run(forMilliseconds length: UInt64) throws {
+        let end = milliseconds + length
+        while milliseconds < end { try step() }
+    }
+
     private var isSettled: Bool {
         let (hasLease, isRingSettled) = (plane.leaseUntil > .at(milliseconds + 20), plane.ticks.areMembersSettled)
         return plane.publisher.nextDeadline == .distantFuture && hasLease && isRingSettled

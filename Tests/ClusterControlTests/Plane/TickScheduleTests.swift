@@ -29,6 +29,24 @@ import Testing
         #expect(ticks.due == .at(34_000 + configuration.quietTickMilliseconds))
     }
 
+    @Test func `while nothing changes, ticks do their work only at the interval of the reports`() throws {
+        let node = try SoleNode()
+        try node.run(forMilliseconds: 6000)
+        var ticks = TickSchedule(now: .at(0))
+        ticks.noteRefresh(node.plane.cluster, isStopping: false)
+        let start = node.milliseconds
+        func works(after delay: UInt64) -> Bool { ticks.takeWork(node.plane.cluster, now: .at(start + delay)) }
+        #expect([0, 50, 100, 150, 200].map(works) == [true, false, false, true, false])
+        ticks.requestWork()
+        #expect([210, 220].map(works) == [true, false])
+        var stirred = ticks
+        stirred.bringForward(node.plane.cluster, isStopping: false, concernsMembers: false, now: .at(start + 220))
+        let afterEvent = [230, 240].map { stirred.takeWork(node.plane.cluster, now: .at(start + $0)) }
+        #expect(afterEvent == [true, true])
+        // The lease has expired by then.
+        #expect([1000, 1010].map(works) == [true, true])
+    }
+
     @Test func `only an event about the members makes ticks refresh the ring again`() throws {
         let node = try SoleNode()
         var ticks = TickSchedule(now: .at(0))

@@ -19,8 +19,10 @@ extension ControlPlane {
         let wasReadable = log.unreadable == nil
         body(&cluster.localLog.log, call.now.instant, &effects)
         if wasReadable, let text = log.unreadable { call.effects.append(.log(.logUnreadable(text))) }
-        followProfile(&call)
-        followApplications(&call)
+        if cluster.localLog.takeChange(after: effects) {
+            followProfile(&call)
+            followApplications(&call)
+        }
         refreshLease(&call)
         for effect in effects where !cluster.localLog.isBeingReplaced { carryOut(effect, &call) }
     }

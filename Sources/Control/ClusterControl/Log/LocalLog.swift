@@ -25,6 +25,8 @@ struct LocalLog: ~Copyable {
     private(set) var runningNumber = 0
     /// The log that replaces the current one once it is on disk.
     private var replacement: Replacement?
+    /// The applied index of `log` at the last `takeChange`; nil before the first.
+    private var seenIndex: UInt64?
     private var proposals: ProposalBook
     private var nextBatch = Instant(nanoseconds: 0)
     var deferred = DeferredProposals()
@@ -72,6 +74,14 @@ struct LocalLog: ~Copyable {
     private var proposalsDue: Instant { min(max(proposals.nextDeadline, nextBatch), deferred.nextDeadline) }
 
     func mayAdvance(to now: Instant) -> Bool { !isBeingReplaced && log.mayAdvance(to: now) }
+
+    /// Whether the log may have applied or received an entry, in a call that had these effects. Most calls are heartbeats
+    /// and pings.
+    mutating func takeChange(after effects: [ClusterLogEffect]) -> Bool {
+        let index = log.appliedIndex
+        return exchange(&seenIndex, with: index) != index
+            || effects.contains { if case .send = $0 { false } else { true } }
+    }
 
     // MARK: - Proposals
 
@@ -125,7 +135,7 @@ struct LocalLog: ~Copyable {
         guard let new = replacement.take() else { preconditionFailure("log \(number) is not being replaced") }
         let silentVoters = log.silentVoters
         log = Self.log(nodeGeneration, new.stored, new.arrival, configuration, now, randomSeed)
-        runningNumber = number
+        (runningNumber, seenIndex) = (number, nil)
         log.skipInquiry(of: silentVoters)
         proposals = ProposalBook(configuration)
         deferred = DeferredProposals()

@@ -265,6 +265,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
     }
 
     private func answerOrders() {
+        if orders.isEmpty, inquiries.isEmpty, doctorChecks.isEmpty { return }
         for (id, outcome) in plane.takeOrderResults() { orders.removeValue(forKey: id)?(outcome) }
         for (id, answer) in plane.takeAnswers() { inquiries.removeValue(forKey: id)?(.some(answer)) }
         if let doctorCheck = plane.takeDoctorCheck() {
