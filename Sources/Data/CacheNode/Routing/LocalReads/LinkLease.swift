@@ -11,11 +11,13 @@ struct LinkLease {
 
     /// A request without an answer is repeated after this long.
     private static var repeatMilliseconds: UInt64 { 1000 }
+    /// A link is in use until this many leases in a row have had no read of a held key.
+    private static var unusedLeasesMax: UInt8 { 8 }
 
     /// Rises whenever all grants of the node end. A grant holds only in its own era.
     private(set) var era: UInt32 = 0
-    /// Whether any grant was given in this era.
-    private(set) var hasGrants = false
+    /// The requests since the last grant or read of a held key, up to `unusedLeasesMax`. That also stands for no grants.
+    private var unusedLeases = Self.unusedLeasesMax
     /// See `LeaseFrame`.
     private(set) var endMilliseconds: UInt64 = 0
     /// The node's cluster time when it gave the last lease.
@@ -26,7 +28,10 @@ struct LinkLease {
     private var request = LeaseRequest()
     /// When the unanswered request was sent.
     private var asked: Reading?
+    /// The earliest time for the next request.
     private var renewAt = Instant(nanoseconds: 0)
+    /// How long the last lease took to arrive.
+    private var roundTripMilliseconds: UInt64 = 0
     /// Whether the node's last answer on this link was a lease. Otherwise it would refuse grants too.
     private(set) var isAccepted = false
     /// That of the node's latest grant; see `GrantFrame`.
@@ -49,17 +54,33 @@ struct LinkLease {
 
     /// Renewals travel with the requests for the lease, so more frequent ones would only pile up.
     mutating func note(_ grant: GrantFrame) {
-        (hasGrants, reportMilliseconds) = (true, max(UInt64(grant.reportMilliseconds), LocalLease.milliseconds))
+        (unusedLeases, reportMilliseconds) = (0, max(UInt64(grant.reportMilliseconds), LocalLease.milliseconds))
     }
 
-    /// Whether the lease is half over, and no request is under way.
+    /// A read has found a grant of this era, with or without a lease.
+    @inline(__always)
+    mutating func noteUse() { unusedLeases = 0 }
+
+    /// Whether a read is likely to need the next lease.
+    var isInUse: Bool { unusedLeases < Self.unusedLeasesMax }
+
+    func hasEnded(_ now: Instant) -> Bool { until <= now }
+
+    /// Whether a request may join another frame to the node: a quarter of the lease is over, and no request is under way.
     @inline(__always)
     func isDue(_ now: Instant) -> Bool { renewAt <= now }
+
+    /// Whether, moreover, its answer would arrive with at most `margin` milliseconds of the lease left.
+    @inline(__always)
+    func isDue(_ now: Instant, margin: UInt64) -> Bool {
+        isDue(now) && until <= now.advanced(byMilliseconds: margin &+ roundTripMilliseconds)
+    }
 
     mutating func renew(at peer: PeerNumber, _ turn: inout Turn) {
         asked = Reading(instant: turn.now.instant, wallMilliseconds: turn.context.wallMilliseconds)
         renewAt = turn.now.instant.advanced(byMilliseconds: Self.repeatMilliseconds)
         request.token += 1
+        unusedLeases = min(unusedLeases + 1, Self.unusedLeasesMax)
         send(token: request.token, to: peer, &turn)
     }
 
@@ -77,7 +98,7 @@ struct LinkLease {
         if rules.newLinksEndGrants { endGrants() }
     }
 
-    private mutating func endGrants() { (era, hasGrants) = (era &+ 1, false) }
+    private mutating func endGrants() { (era, unusedLeases) = (era &+ 1, Self.unusedLeasesMax) }
 
     /// Takes the node's number for the link from any of its frames.
     mutating func follow(link: UInt32, _ rules: ReplicationRules) {
@@ -101,7 +122,8 @@ struct LinkLease {
         }
         start = asked
         until = start.instant.advanced(byMilliseconds: LocalLease.milliseconds)
-        renewAt = start.instant.advanced(byMilliseconds: LocalLease.milliseconds / 2)
+        renewAt = start.instant.advanced(byMilliseconds: LocalLease.milliseconds / 4)
+        roundTripMilliseconds = turn.now.instant.milliseconds(since: start.instant)
         (endMilliseconds, unixMilliseconds) = (frame.endMilliseconds, frame.unixMilliseconds)
     }
 }

@@ -23,8 +23,6 @@ struct LocalReads: ~Copyable {
     private static var expiryMarginMilliseconds: UInt64 { 300 }
     /// More revocations in one frame come from a flush, a handoff or a pipeline, which waits only once for all of them.
     private static var delayedWritesMax: Int { 16 }
-    /// With up to this many nodes, a read renews the leases of all.
-    private static var sharedRenewalsMax: Int { 4 }
 
     private let inPlace = InPlace()
     /// See `NearCacheConfiguration.localAfterMilliseconds`.
@@ -38,12 +36,14 @@ struct LocalReads: ~Copyable {
     private let unmanaged: Unmanaged<NearStore>
     /// By the number of the peer.
     private var leases: [LinkLease] = []
+    private var leaseRenewals: LeaseRenewals
     private var renewals = GrantRenewals()
     private var budgets = Array(repeating: GrantBudget(), count: HeldKeys.budgetCount)
     /// That of the last grant request.
     private var token: UInt64 = 0
 
-    init(_ configuration: NearCacheConfiguration, afterMilliseconds: UInt64, rules: ReplicationRules) {
+    init(_ configuration: NearCacheConfiguration, afterMilliseconds: UInt64, isGateway: Bool, rules: ReplicationRules) {
+        leaseRenewals = LeaseRenewals(isGateway: isGateway)
         (self.afterMilliseconds, self.rules) = (afterMilliseconds, rules)
         valueBytesMin = UInt32(clamping: configuration.valueBytesMin)
         let keys = HeldKeys(nearBytes: configuration.memoryBytes)
@@ -92,7 +92,10 @@ struct LocalReads: ~Copyable {
         if age >= min(Self.askMilliseconds, leases[index].reportMilliseconds) {
             refresh(entry, key, age: age, at: index, routes, &turn)
         }
-        if leases[index].isDue(now) { renewLeases(peer, routes, &turn) }
+        leases[index].noteUse()
+        if leases[index].isDue(now, margin: leaseRenewals.margin) {
+            leaseRenewals.renew(at: peer, &leases, &renewals, routes, &turn)
+        }
         guard
             leases[index].isValid(context, followsWallClock: rules.leasesFollowWallClock) || !rules.localReadsNeedLease
         else {
@@ -113,6 +116,7 @@ struct LocalReads: ~Copyable {
         budgets[Int(entry.pointee.budget)].noteRead(after: entry.pointee.reads)
         entry.pointee.reads &+= 1
         leases[index].countRead(isHit: !grant.isMiss)
+        leaseRenewals.noteLocalRead()
         counters.localReads &+= 1
         if grant.isMiss { return ReplyView(reply: .miss()) }
         var attributes = ItemAttributes(unique: entry.pointee.unique, flags: grant.flags)
@@ -182,6 +186,9 @@ struct LocalReads: ~Copyable {
         let (key, now) = (request.pointee.key, turn.now.instant)
         let hash = KeyHash.hash(key)
         if request.pointee.mayReadCopy {
+            // The lease shares both packets of a read. A write's response may come from the replica.
+            let index = index(of: peer)
+            if leases[index].isInUse, leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
             return ask(for: key, hash: hash, valueFrom: request.pointee.returnsValue ? peer : .none, routes, &turn)
         }
         guard !request.pointee.isRead, let entry = keys.find(hash) else { return }
@@ -320,19 +327,6 @@ struct LocalReads: ~Copyable {
         (request.reason, request.token, request.valueBytesMax) = (reason, token, UInt32(values.valueBytesMax))
         request.validator = values.validator(of: key, now: now) ?? Validation.noEntry
         return request
-    }
-
-    /// Renews the lease of a key's primary. In a small cluster, the page that is being built will need the others too.
-    @inline(never)
-    private mutating func renewLeases(_ peer: PeerNumber, _ routes: borrowing RouteTable, _ turn: inout Turn) {
-        let isSmall = leases.count(where: \.hasGrants) <= Self.sharedRenewalsMax
-        for index in isSmall ? leases.indices : Int(peer.value)..<Int(peer.value) + 1 {
-            let node = PeerNumber(UInt32(index))
-            if leases[index].hasGrants, leases[index].isDue(turn.now.instant), routes.canAsk(node) {
-                leases[index].renew(at: node, &turn)
-                renewals.send(to: node, &turn)
-            }
-        }
     }
 
     private mutating func index(of peer: PeerNumber) -> Int {

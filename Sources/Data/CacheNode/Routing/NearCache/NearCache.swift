@@ -55,7 +55,8 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         waitMilliseconds = min(50, configuration.readMilliseconds / 4)
         leaders = Array(repeating: Leader(), count: isOn ? Self.leaderCount : 0)
         guard isOn, let after = configuration.near.localAfterMilliseconds else { return }
-        let local = LocalReads(configuration.near, afterMilliseconds: after, rules: rules)
+        let isGateway = configuration.gatewayReads != nil
+        let local = LocalReads(configuration.near, afterMilliseconds: after, isGateway: isGateway, rules: rules)
         store = local.values
         self.local = consume local
     }
