@@ -42,6 +42,14 @@ class ReadmeTest(ClusterTest):
         block, miss = blocks("README.md", "Try it")
         output = self.shell(block.text)
         self.assertIn("3 nodes are up", output)
+        address, path = re.findall(r"gateway +memcached clients (\S+) or (\S+)", output)[0]
+        self.assertEqual(re.findall(r"127\.0\.0\.1:\d+", output)[0], address)
+        self.assertEqual(re.findall(r"127\.0\.0\.1:\d+", (TOP / "README.md").read_text())[0], address)
+        with socket.socket(socket.AF_UNIX) as client:
+            client.settimeout(5)
+            client.connect(path)
+            client.sendall(b"mg greeting v\r\n")
+            self.assertEqual(client.recv(100), b"VA 5\r\nhello\r\n")
         self.assertEqual(output.splitlines()[-1:], re.findall(r"# (\S+)$", block.text, re.M))
         for port in re.findall(r"`(?:127\.0\.0\.1)?:(\d+)`", (TOP / "README.md").read_text()):
             with socket.create_connection(("127.0.0.1", int(port)), 5) as client:
@@ -52,15 +60,17 @@ class ReadmeTest(ClusterTest):
         self.assertEqual(re.sub(r"\d+", "0", said.strip()), re.sub(r"\d+", "0", shown))
         self.assertIn("already up", self.shell("cluster/up", 1))
         self.assertIn("the nodes are n1 n2 n3", self.shell("cluster/henge n4 status", 2))
-        self.assertEqual(self.shell("cluster/down; cluster/down"), "stopped n1, n2, n3\nno cluster is up\n")
-        self.assertTrue(ports.is_free(21_211))
+        self.assertEqual(self.shell("cluster/down; cluster/down"), "stopped n1, n2, n3, gateway\nno cluster is up\n")
+        self.assertTrue(ports.is_free(21_211) and ports.is_free(21_220))
 
     def test_cluster_up_names_bad_arguments_and_a_port_in_use_and_leaves_nothing(self) -> None:
         for arguments in ("0", "25", "three", "--base-port", "--base-port 65535", "--nodes 3"):
             self.assertIn("cluster/up: ", self.shell(f"cluster/up {arguments}", 2))
-        with socket.create_server(("127.0.0.1", 21_214)):
-            self.assertIn("--base-port", self.shell("cluster/up 2", 1))
-        self.assertTrue(ports.is_free(21_211))
+        # The client port of the second node, and that of the gateway.
+        for port in (21_214, 21_217):
+            with socket.create_server(("127.0.0.1", port)):
+                self.assertIn("--base-port", self.shell("cluster/up 2", 1))
+            self.assertTrue(ports.is_free(21_211))
         self.assertIn("no cluster is up", self.shell("cluster/henge n1 status", 1))
 
     @support.long

@@ -136,7 +136,7 @@ class ReleaseTest(unittest.TestCase):
         began = time.time()
         script = f"cd\n{block.text}\necho; touch ~/answered; cluster/down"
         said = in_root(root, "1000:1000", ["HOME=/home/user", "PATH=/usr/bin"], script)
-        self.assertEqual(said.splitlines()[-2:], ["hello", "stopped n1, n2, n3"])
+        self.assertEqual(said.splitlines()[-2:], ["hello", "stopped n1, n2, n3, gateway"])
         support.reports.append(f"an answer after {(home / 'answered').stat().st_mtime - began:.1f} s")
         self.assertEqual(documents.broken_links(home), [])
 

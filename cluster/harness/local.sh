@@ -2,7 +2,8 @@
 # The local cluster of cluster/up, cluster/down and cluster/demo --keep. It is in bash so that it needs no package.
 #
 # Its directory holds data, logs, a link to the program, and the file `nodes`, with a line "NAME PID CLIENT ADMIN START"
-# for each node. START is the start time of the process, so that a pid which the kernel has reused is left alone.
+# for each node, and one with the name `gateway` if there is one. START is the start time of the process, so that a pid
+# which the kernel has reused is left alone.
 
 if [[ -n ${XDG_RUNTIME_DIR:-} ]]; then
     directory=$XDG_RUNTIME_DIR/henge-cluster
@@ -62,7 +63,11 @@ create_directory() {
 record_node() { echo "$* $(start_time "$2")" >>"$directory/nodes"; }
 
 print_how_to_connect() {
-    awk '{ print "  " $1 "   memcached clients " $3 "   dashboard http://" $4 }' "$directory/nodes"
+    local name client
+    while read -r name _ client _; do
+        [[ $name != gateway ]] || echo "  gateway   memcached clients $client or $directory/gateway.sock"
+    done <"$directory/nodes"
+    awk '$1 != "gateway" { print "  " $1 "   memcached clients " $3 "   dashboard http://" $4 }' "$directory/nodes"
     echo "  any node serves every key"
     echo "  admin commands: cluster/henge n1 status, cluster/henge n1 help"
     echo "  logs and data: $directory"

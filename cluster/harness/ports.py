@@ -12,7 +12,7 @@ import socket
 
 FIRST, LAST = 14_000, 31_999
 # Those of `cluster/up`, which asks for them by number.
-_FIXED = range(21_211, 21_283)
+_FIXED = range(21_211, 21_285)
 # "FIRST-LAST" narrows the range. It is a variable so that child processes keep to it too.
 _VARIABLE = "CLUSTER_PORTS"
 _given: set[int] = set()
