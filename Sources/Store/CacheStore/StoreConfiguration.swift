@@ -7,6 +7,8 @@ public struct StoreConfiguration: Sendable, Hashable {
     /// The part of `memoryBytes` that is not used. A store that continues from an image of the same `memoryBytes` keeps
     /// what it has used of it already.
     public var withheldBytes = 0
+    /// A further part, which the store gives up on request while it is free; see `SegmentPool.yieldMemory`.
+    public var yieldedBytes = 0
     /// The largest value in bytes; larger ones are refused. A greater limit lets one store push out more small items.
     public var itemBytesMax: Int
     /// How long a tombstone stays at least, in seconds, unless a cap drops it. More protects replicas that were away

@@ -207,5 +207,5 @@ public struct DiskCleaner {
 
 extension SegmentPool {
     /// Stubs and their slots may take half of the memory.
-    var diskIndexBytesMax: Int { capacity * layout.segmentBytes / 2 }
+    var diskIndexBytesMax: Int { (capacity + yieldedCount) * layout.segmentBytes / 2 }
 }

@@ -29,6 +29,9 @@ public final class SegmentPool: @unchecked Sendable {
     let evenShare: Int
     /// It is less than `capacity` while the items of an image take the memory of the removal tables; see `settle`.
     private let settledCapacity: Int
+    /// The capacity after `yieldMemory`, and the blocks that it has given up.
+    private let yieldedCapacity: Int
+    private(set) var yieldedCount = 0
     /// The number of blocks that are reserved for each shard, so that it can always store the largest value.
     let guaranteed: Int
     /// Each shard's part of the tables that count towards the memory limit.
@@ -106,6 +109,7 @@ public final class SegmentPool: @unchecked Sendable {
         )
         let removalBytes = shardCount * configuration.removalBytes(shardCount: shardCount)
         settledCapacity = max(allowed, capacity - removalBytes / layout.segmentBytes - 1)
+        yieldedCapacity = allowed - (configuration.yieldedBytes + layout.segmentBytes - 1) / layout.segmentBytes
         (self.lent, self.lock, source) = (lent, lock, memory)
         self.disk = disk
         let continued = disk?.begin(from: image?.disk) == true ? disk?.configuration : nil
@@ -130,6 +134,10 @@ public final class SegmentPool: @unchecked Sendable {
             end = block
         }
         if end > 0 { unused.append(0..<end) }
+        // The previous process had yielded, and a full store would take that memory back with its first writes.
+        if let image, configuration.yieldedBytes > 0, image.capacity <= yieldedCapacity {
+            giveUpBlocks(keepingSpare: 0)
+        }
     }
 
     deinit {
@@ -222,16 +230,34 @@ public final class SegmentPool: @unchecked Sendable {
     /// until the store displaces items anyway.
     func settle() {
         guard capacity > settledCapacity else { return }
-        locked {
-            let end = UInt32(settledCapacity)
-            let freeCount =
-                returned.count { $0 >= end } + unused.reduce(0) { $0 + $1.clamped(to: end..<UInt32.max).count }
-            returned.removeAll { $0 >= end }
-            unused = unused.map { $0.clamped(to: 0..<end) }.filter { !$0.isEmpty }
-            outsideCount += capacity - settledCapacity - freeCount
-            spare -= capacity - settledCapacity
-            (capacity, isTrimmed) = (settledCapacity, false)
-        }
+        locked { shrink(to: settledCapacity) }
+    }
+
+    /// Gives up `StoreConfiguration.yieldedBytes` for good, unless a shard would have to evict for that. Only for the
+    /// balancer's thread.
+    ///
+    /// - Returns: whether the store now does without that memory.
+    public func yieldMemory() -> Bool {
+        // Shards evict for each other once the blocks are scarce.
+        let kept = capacity / Self.scarceShare + layout.shardCount * Cleaner.lowWater
+        if capacity > yieldedCapacity { locked { giveUpBlocks(keepingSpare: kept) } }
+        return capacity <= yieldedCapacity
+    }
+
+    private func giveUpBlocks(keepingSpare kept: Int) {
+        guard spare - (capacity - yieldedCapacity) >= kept else { return }
+        yieldedCount = capacity - yieldedCapacity
+        shrink(to: yieldedCapacity)
+    }
+
+    private func shrink(to smaller: Int) {
+        let end = UInt32(smaller)
+        let freeCount = returned.count { $0 >= end } + unused.reduce(0) { $0 + $1.clamped(to: end..<UInt32.max).count }
+        returned.removeAll { $0 >= end }
+        unused = unused.map { $0.clamped(to: 0..<end) }.filter { !$0.isEmpty }
+        outsideCount += capacity - smaller - freeCount
+        spare -= capacity - smaller
+        (capacity, isTrimmed) = (smaller, false)
     }
 
     /// Whether more blocks are lent than the capacity allows.
