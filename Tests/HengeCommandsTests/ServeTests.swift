@@ -66,7 +66,7 @@ import Testing
         "cluster.max-gateway-links": "9",
         "cluster.insecure": "", "witness": "", "cluster.gossip": "tcp",
         "cluster.listen": "10.0.0.7", "cluster.advertise": "10.0.0.8", "cluster.seeds": "a,b",
-        "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest",
+        "cluster.replicas": "2", "cluster.partition": "safe", "cluster.reads": "nearest", "cluster.clock": "trusted",
         "cluster.fence-delay": "2s", "store.buffer-memory": "32M", "cluster.rebalance-rate": "50M",
         "cluster.forget-after": "1h",
         "cluster.fill-delay": "5s", "cluster.finalize-delay": "2h", "store.memory": "1GiB",

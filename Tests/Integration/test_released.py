@@ -45,7 +45,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 RETIRED: set[str] = set()
 # Settings whose default has changed since the latest release, each with its present default as `config print` shows it,
 # for example {"log.level": '"warn"'}. CHANGELOG.md and docs/upgrading.md must name each.
-CHANGED_DEFAULTS: dict[str, str] = {}
+CHANGED_DEFAULTS: dict[str, str] = {"client.local-reads": '"auto"', "cluster.reads": '"auto"'}
 # Those that had changed by the latest release. CHANGELOG.md must name each.
 EARLIER_CHANGED_DEFAULTS = {
     "client.listen": '["127.0.0.1:11211"]',

@@ -19,6 +19,11 @@ import Testing
         #expect(faults.map { $0.description.hasSuffix("raise --near-memory") } == [true])
     }
 
+    @Test(arguments: [("auto", nil), ("AUTO", nil), ("on", true), ("false", false)] as [(String, Bool?)])
+    func `local reads are on, off or automatic`(text: String, value: Bool?) throws {
+        #expect(try gateway(limit: 128, flag("client.local-reads", text)).resolve().settings.readsLocally == value)
+    }
+
     @Test(arguments: [("100K", "raise it, or set it to 0"), ("1G", "lower --near-memory")])
     func `a size that cannot work is refused`(size: String, remedy: String) {
         let faults = gateway(limit: 128, flag("store.near-memory", size)).faults

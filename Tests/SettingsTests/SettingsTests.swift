@@ -49,6 +49,7 @@ private let others: [(key: String, text: String, toml: String)] = [
     ("cluster.partition", "safe", "\"safe\""), ("cluster.fill-delay", "2m", "\"2m\""),
     ("cluster.forget-after", "90m", "\"90m\""),
     ("cluster.finalize-delay", "48h", "\"48h\""), ("cluster.fence-delay", "1500ms", "\"1500ms\""),
+    ("cluster.clock", "untrusted", "\"untrusted\""),
     ("cluster.reads", "nearest", "\"nearest\""), ("client.listen-tls", "10.0.0.7", "\"10.0.0.7\""),
     ("client.tls-certificate", "c.pem", "\"c.pem\""), ("client.tls-key", "k.pem", "\"k.pem\""),
     ("client.tls-client-ca", "ca.pem", "\"ca.pem\""), ("client.tls-minimum", "1.3", "\"1.3\""),
@@ -98,7 +99,7 @@ private func expectOthers(_ settings: NodeSettings) {
     #expect(settings.advertise == "10.0.0.8")
     #expect(settings.seeds.map(\.description) == ["a:11212", "b:5"])
     #expect(settings.replicas == 2)
-    #expect(settings.partition == .safe && settings.reads == .nearest)
+    #expect(settings.partition == .safe && settings.reads == .nearest && settings.clock == .untrusted)
     #expect(settings.sessions.prefixes == ["login:"] && settings.afterOutage == .keep)
     #expect(settings.reservations.text == "sessions=10%")
     #expect(settings.fenceDelayMilliseconds == 1500)

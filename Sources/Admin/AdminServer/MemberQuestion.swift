@@ -6,7 +6,7 @@ package enum MemberQuestion: Codable, Sendable {
     case keepEvents(EventList)
     /// An `EventList` of all that the members share.
     case sharedEvents
-    /// Which gateways and tenants the member has heard of.
+    /// Which gateways and tenants the member has heard of, and which of its processes do without local reads.
     case gateways
     /// The member's part of the history's interval that ends then.
     case historyPart(unixSeconds: UInt64)

@@ -57,7 +57,7 @@ struct MemoryAllowance: Hashable, Sendable {
     }
 
     private func featureBytes(_ settings: NodeSettings) -> Int {
-        (settings.isStandalone ? 0 : Self.clusterBytes) + (settings.hasNearCache ? settings.nearMemoryBytes : 0)
+        (settings.isStandalone ? 0 : Self.clusterBytes) + (settings.hasNearMemory ? settings.nearMemoryBytes : 0)
     }
 }
 

@@ -72,7 +72,7 @@ extension NodeSettings {
             !cacheAside.exceptions.contains(CacheAsideSettings.allKeys),
             "cache-aside.except has '*', which would leave no keys: list prefixes such as 'session:'"
         )
-        if hasNearCache { checkNearCache(&list) }
+        if hasNearMemory { checkNearCache(&list) }
         if !isGateway { checkDisk(&list) }
         checkListeners(&list)
         checkAdmin(&list)
@@ -137,8 +137,11 @@ extension NodeSettings {
         }
     }
 
-    /// A node needs one only for local reads.
-    package var hasNearCache: Bool { isGateway || readsLocally }
+    /// Whether the near cache has `nearMemoryBytes` of its own. Otherwise it has `sharedNearBytes`.
+    package var hasNearMemory: Bool { isGateway || readsLocally == true }
+
+    /// The near cache of a node whose local reads are on by default, which is a part of `memoryBytes`.
+    package var sharedNearBytes: Int { min(nearMemoryBytes, (memoryBytes - withheldBytes) / 16) }
 
     var hasRoomForNearCaches: Bool { nearMemoryBytes / Self.nearWorkerBytesMin >= workers }
 
@@ -149,7 +152,7 @@ extension NodeSettings {
             "\(size) leaves a worker less than \(Units.text(bytes: Self.nearWorkerBytesMin)): raise it, or set it to 0"
         )
         list.check(
-            !readsLocally || nearMemoryBytes > 0,
+            readsLocally != true || nearMemoryBytes > 0,
             "local-reads keeps its keys in the near cache, which is off: raise --near-memory"
         )
         list.check(

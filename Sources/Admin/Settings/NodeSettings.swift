@@ -89,10 +89,11 @@ package struct NodeSettings: Hashable, Sendable {
     package var maxGatewayLinks = 16_384
     /// The file with a gateway's own key.
     package var gatewayKeyFile: String?
-    /// A gateway's near cache, for all workers together; 0 is none.
+    /// The near cache, for all workers together; 0 is none. See also `sharedNearBytes`.
     package var nearMemoryBytes = 64 << 20
     package var nearItemBytesMin = 1024
-    package var readsLocally = false
+    /// Nil: where the clock is trusted.
+    package var readsLocally: Bool?
     package var localReadsAfterMilliseconds: UInt64 = 1000
     package var maxLocalKeys = 65_536
     /// A worker's share must be at least this.
@@ -164,8 +165,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// Who may serve when the cluster is split.
     package var partition = PartitionPolicy.auto
     package var afterOutage = OutagePolicy.auto
-    /// Where the node answers reads from.
-    package var reads = ReadPlace.nearest
+    /// Where the node answers reads from. Nil: `nearest` where the clock is trusted, and otherwise `primary`.
+    package var reads: ReadPlace?
+    package var clock = ClockChoice.auto
 
     /// The failure domain (rack, room, power line): replicas go to distinct zones where there are enough. At most 63
     /// bytes; empty: the node is its own failure domain.

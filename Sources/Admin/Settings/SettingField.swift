@@ -77,6 +77,17 @@ struct SettingField: Sendable {
         )
     }
 
+    /// True, false or `auto`, which is nil. The flag takes no value and means true.
+    static func booleanOrAuto(_ path: Path<Bool?>) -> Self {
+        Self(
+            path,
+            .word,
+            "",
+            show: { $0.map { String($0) } ?? quoted(SettingValue.auto) },
+            parse: { value, _ throws(SettingsError) in try value.asBooleanOrAuto() }
+        )
+    }
+
     static func integer(_ path: Path<Int>, in range: ClosedRange<Int>) -> Self {
         Self(
             path,
@@ -139,6 +150,20 @@ struct SettingField: Sendable {
             valueName,
             show: { quoted($0.rawValue) },
             parse: { value, _ throws(SettingsError) in try value.asChoice(Choice.self, aliases: aliases) }
+        )
+    }
+
+    /// A choice or `auto`, which is nil.
+    static func choiceOrAuto<Choice: RawRepresentable<String> & CaseIterable & Sendable>(
+        _ path: Path<Choice?>,
+        _ valueName: String
+    ) -> Self {
+        Self(
+            path,
+            .word,
+            valueName,
+            show: { quoted($0?.rawValue ?? SettingValue.auto) },
+            parse: { value, _ throws(SettingsError) in try value.asChoiceOrAuto(Choice.self) }
         )
     }
 

@@ -74,6 +74,27 @@ package enum SettingValue: Hashable, Sendable {
         }
     }
 
+    /// The word that leaves a setting to the process.
+    static let auto = "auto"
+
+    /// Nil for `auto`.
+    func asBooleanOrAuto() throws(SettingsError) -> Bool? {
+        if words?.lowercased() == Self.auto { return nil }
+        guard let value = try? asBoolean() else { throw mismatch("auto, true or false") }
+        return value
+    }
+
+    /// Nil for `auto`.
+    func asChoiceOrAuto<Choice: RawRepresentable<String> & CaseIterable>(
+        _ type: Choice.Type
+    ) throws(SettingsError) -> Choice? {
+        if words?.lowercased() == Self.auto { return nil }
+        guard let choice = try? asChoice(type) else {
+            throw mismatch("one of \(([Self.auto] + Choice.allCases.map(\.rawValue)).joined(separator: ", "))")
+        }
+        return choice
+    }
+
     /// A whole number within `range`.
     func asInteger(in range: ClosedRange<Int>) throws(SettingsError) -> Int {
         guard let value = words.flatMap({ Int($0) }), range.contains(value) else {

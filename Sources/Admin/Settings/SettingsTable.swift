@@ -279,12 +279,13 @@ package enum SettingsTable {
         Setting(
             "client.local-reads",
             "--local-reads",
-            .boolean(\.readsLocally),
+            .booleanOrAuto(\.readsLocally),
             group: .clients,
             roles: [.node, .gateway],
             help: """
-                answer repeated reads from the near cache without a round trip; a write first revokes its key, and waits \
-                up to 50ms for that
+                answer repeated reads from the near cache without a round trip, whatever --clock says; a write first \
+                revokes its key, and waits up to 50ms for that; the default, auto, does so where the clock is trusted, \
+                and false in the file or the variable never does
                 """
         ),
         Setting(
@@ -294,7 +295,7 @@ package enum SettingsTable {
             group: .clients,
             roles: [.node, .gateway],
             help: """
-                with --local-reads, hold a key that was read three times and has not changed for this long; up to 1s, rarely \
+                for local reads, hold a key that was read three times and has not changed for this long; up to 1s, rarely \
                 written keys are held from their first read, and with 0 all keys are
                 """
         ),
@@ -510,12 +511,25 @@ package enum SettingsTable {
         Setting(
             "cluster.reads",
             "--reads",
-            .choice(\.reads, "PLACE"),
+            .choiceOrAuto(\.reads, "PLACE"),
             group: .cluster,
             roles: [.node],
             help: """
                 where this node gets the items that its clients read: nearest (from a usable replica on this node or in \
-                its zone, otherwise from the primary) or primary (always from the key's primary)
+                its zone, otherwise from the primary), primary (always from the key's primary) or auto (nearest where \
+                the clock is trusted)
+                """
+        ),
+        Setting(
+            "cluster.clock",
+            "--clock",
+            .choice(\.clock, "TRUST"),
+            group: .cluster,
+            roles: [.node, .witness, .gateway],
+            help: """
+                whether this machine's clock counts every pause, which local reads and reads from replicas need: \
+                trusted, untrusted or auto (trusted without a hypervisor, with a clock device of the host, on Google \
+                Compute Engine, and towards loopback)
                 """
         ),
         Setting(
@@ -795,7 +809,10 @@ package enum SettingsTable {
             .bytes(\.nearMemoryBytes, in: 0...(64 << 30)),
             group: .storage,
             roles: [.node, .gateway],
-            help: "with --local-reads, memory for copies of other nodes' hot values, in addition to --memory",
+            help: """
+                memory for local reads of other nodes' hot values: a part of --memory, and at most a sixteenth of it; \
+                with --local-reads, all of it in addition to --memory
+                """,
             gatewayHelp: """
                 memory for copies of hot values, which are never stale; 0 turns this near cache off; \
                 the default is at most a quarter of the cgroup's limit
@@ -807,7 +824,7 @@ package enum SettingsTable {
             .bytes(\.nearItemBytesMin, in: 0...(128 << 20)),
             group: .storage,
             roles: [.node, .gateway],
-            help: "with --local-reads, smallest value that the near cache keeps although its key is not held",
+            help: "with local reads, smallest value that the near cache keeps although its key is not held",
             gatewayHelp: "smallest value that the near cache keeps"
         ),
         Setting(

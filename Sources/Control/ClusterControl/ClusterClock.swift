@@ -51,8 +51,6 @@ package struct ClusterClock: Sendable {
         var reachedMilliseconds: UInt64
     }
 
-    /// A wall clock that gains more on the monotonic clock between two readings indicates a pause.
-    package static let pauseMilliseconds: Int64 = 40
     /// The wall clock is read with the resolution of a kernel tick, which is at most this.
     private static let tickMilliseconds: Int64 = 10
     /// Smaller differences from the voters' time are not corrected.
@@ -77,7 +75,7 @@ package struct ClusterClock: Sendable {
     /// Whether this node's time is well ahead of most other voters', as after a correction that it has missed. An expiry time
     /// from here then lasts longer at the replicas.
     package private(set) var isAhead = false
-    /// What the wall clock had gained when `voidLease` was last returned. A correction by the voters does not count.
+    /// What the wall clock or the host's had gained when `voidLease` was last returned. A correction by the voters does not count.
     package private(set) var lastPauseMilliseconds: UInt64 = 0
     private var rules: ClusterRules = .all
     /// The origin of the wall clock when it last changed; nil before the first reading.
@@ -145,12 +143,26 @@ package struct ClusterClock: Sendable {
         guard abs(origin - previous) > Self.tickMilliseconds else { return .none }
         acceptWallClock()
         setting.pausedMilliseconds += UInt64(clamping: origin - previous)
-        return origin - previous > Self.pauseMilliseconds ? notePause(origin - previous, leaseUntil) : .publish
+        return origin - previous > ClockSetting.pauseMilliseconds ? notePause(origin - previous, leaseUntil) : .publish
+    }
+
+    /// Takes the host's reading that followed the last one of the machine's own clocks.
+    package mutating func read(_ host: HostReading, leaseUntil: Instant) -> Action {
+        guard rules.detectsPauses, rules.followsHostClock else { return .none }
+        guard let previous = setting.host else {
+            setting.host = host
+            return .publish
+        }
+        guard host.differs(from: previous, by: Self.tickMilliseconds) else { return .none }
+        setting.host = host
+        let gain = host.hasFailed || previous.hasFailed ? 0 : max(0, host.leadMilliseconds - previous.leadMilliseconds)
+        setting.pausedMilliseconds += UInt64(gain)
+        return host.differs(from: previous, by: ClockSetting.pauseMilliseconds) ? notePause(gain, leaseUntil) : .publish
     }
 
     private mutating func acceptWallClock() {
         wallOrigin = wall.origin
-        if rules.detectsPauses { setting.wallOriginMax = wall.origin + Self.pauseMilliseconds }
+        if rules.detectsPauses { setting.wallOriginMax = wall.origin + ClockSetting.pauseMilliseconds }
     }
 
     /// Pauses the time while it is a little before the checkpoint. If it is far before, `KeptStore` discards items instead.

@@ -97,9 +97,12 @@ package struct ControlPlane: ~Copyable {
 
     /// Sets the time of the next call from a reading of the monotonic clock and the wall clock. The shell calls this before
     /// every other call, and in every event-loop iteration.
-    package mutating func readClocks(_ reading: Now, _ call: inout ControlCall) {
+    ///
+    /// - Parameter host: nil on a machine that has no clock of its host.
+    package mutating func readClocks(_ reading: Now, host: HostReading? = nil, _ call: inout ControlCall) {
         ticks.noteCall(now: reading.instant)
         carryOut(cluster.clock.read(reading, leaseUntil: leaseUntil, rules: configuration.rules), &call)
+        if let host { carryOut(cluster.clock.read(host, leaseUntil: leaseUntil), &call) }
         if !replication.isClockHeld, let seconds = cluster.clock.takeSettledStep() {
             call.send(.discardItems(expiringFrom: seconds))
         }

@@ -428,6 +428,9 @@ package struct DataPlane: ~Copyable {
         if router.gatewayLinks[link.caller] == link.number { router.gatewayLinks[link.caller] = nil }
     }
 
+    /// See `NearCacheConfiguration.awaitsMemory`.
+    package mutating func openNearCache() { router.openNearCache() }
+
     /// A node's frame about local reads: a `lease`, a `grant`, or the request for one.
     package mutating func receive(
         _ kind: Frame.Kind,

@@ -7,11 +7,13 @@ package struct Context: Sendable {
     package var now: Now
     /// Until when this node may serve.
     package var leaseUntil: Instant
-    /// False between a pause and the next lease.
+    /// False between a pause and the next lease, and while `hasHostClockFailed`.
     package var mayUsePermits = true
+    /// The host's clock does not answer, so a pause could go unnoticed.
+    package var hasHostClockFailed = false
     /// The thread's latest reading of the monotonic clock. `now` is that at the start of the iteration.
     package var readAt = Instant(nanoseconds: 0)
-    /// The machine's wall clock at that reading, in milliseconds since 1970.
+    /// The machine's wall clock at that reading, plus `HostReading.offsetMilliseconds`. Only differences have a meaning.
     package var wallMilliseconds: UInt64 = 0
     /// See `ClockSetting.pausedMilliseconds`.
     package var pausedMilliseconds: UInt64 = 0

@@ -4,7 +4,12 @@ package import AdminServer
 
 extension Administration {
     package func addHandlers(to routes: inout RouteHandlers) {
-        routes.add(api.status) { _ in await self.status() }
+        routes.add(api.status) { _ in
+            let gaps = await self.localReadSurvey.gaps()
+            var status = await self.status()
+            status.withoutLocalReads = gaps
+            return status
+        }
         routes.add(api.ring) { await self.ring(key: $0.query.has("key") ? try $0.query.key() : nil) }
         routes.add(api.tasks) { await self.tasks($0.reach) }
         routes.add(api.figures) { _ in await self.statistics() }

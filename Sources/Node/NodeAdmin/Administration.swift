@@ -27,6 +27,7 @@ package final class Administration: NodeAdministration {
     let eventKeeper: EventKeeper
     let historyKeeper: HistoryKeeper
     let tenantReporter: TenantReporter
+    let localReadSurvey: LocalReadSurvey
     private let writer: LogWriter
     private let arena: SharedArena?
     private let allowedBytes = NodeSettings(host: .current(environment: [:])).memoryBytesUnthrottled
@@ -66,6 +67,7 @@ package final class Administration: NodeAdministration {
         eventKeeper = EventKeeper(node: node, others: others, directory: settings.dataDirectory, logger: logger)
         historyKeeper = HistoryKeeper(node: node, others: others, directory: settings.dataDirectory, logger: logger)
         tenantReporter = TenantReporter(node: node, others: others)
+        localReadSurvey = LocalReadSurvey(node: node, others: others)
         prefixWatch = PrefixWatch(shared: node.shared)
         recorder = StatisticsRecorder(node: node, name: settings.name, separator: settings.prefixSeparator)
         profiler = MemoryProfiler(shared: node.shared, separator: settings.prefixSeparator)
@@ -310,6 +312,7 @@ package final class Administration: NodeAdministration {
 
     func runDoctorCheck() async throws(AdministrationError) -> DoctorReport {
         async let setups = parts(settings(), api.settings, .cluster, isPatient: true)
+        async let gaps = localReadSurvey.gaps(isThorough: true)
         guard var doctorCheck = await node.runDoctorCheck(), let condition = await node.judgedSnapshot().condition
         else {
             throw .unavailable("the node has stopped")
@@ -345,6 +348,7 @@ package final class Administration: NodeAdministration {
         if let warning = survey?.warning { warnings.append(warning) }
         warnings += SetupWarnings.merged(await setups)
         if !warnings.isEmpty { report.warnings = warnings }
+        report.withoutLocalReads = await gaps
         return report
     }
 

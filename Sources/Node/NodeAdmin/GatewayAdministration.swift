@@ -1,5 +1,6 @@
 package import AdminServer
 import ClusterControl
+import ClusterCore
 package import NodeRuntime
 package import Restarts
 package import Startup
@@ -53,6 +54,10 @@ package struct GatewayAdministration: MonitoredProcess {
         }
         var report = DoctorReport(node: settings.node, settings: "of a gateway", members: [], findings: findings)
         report.warnings = settings.warnings
+        if let obstacle = gateway.shared.localReadObstacle {
+            let own = LocalReadSurvey.Process(name: settings.node, isGateway: true, obstacle: obstacle.rawValue)
+            report.withoutLocalReads = LocalReadSurvey.gaps(of: [own])
+        }
         return report
     }
 

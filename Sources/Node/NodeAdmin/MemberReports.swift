@@ -28,15 +28,18 @@ final class MemberReports: Sendable {
 
     /// The timely responses to a GET of `target`, by member name. Skips a member that has an overdue request.
     ///
-    /// - Parameter isPatient: for large, one-time requests: skips no member and waits the full timeout of a second.
+    /// - Parameters:
+    ///   - isPatient: for large, one-time requests: skips no member and waits the full timeout of a second.
+    ///   - limit: replaces the time to wait.
     func ask<Report: Decodable>(
         _ target: String,
         of members: [String],
-        isPatient: Bool = false
+        isPatient: Bool = false,
+        waitingAtMost limit: Duration? = nil
     ) async -> [String: Report] {
         let (answers, arrival) = AsyncStream<(String, PeerAnswer?)>.makeStream()
         let (now, patience) = (ContinuousClock.now, Duration.milliseconds(Self.patienceMilliseconds))
-        let until = now + (isPatient ? .seconds(1) : patience)
+        let until = now + (limit ?? (isPatient ? .seconds(1) : patience))
         var awaited: Set<String> = []
         for member in members {
             let isLate = open.withLock { open in

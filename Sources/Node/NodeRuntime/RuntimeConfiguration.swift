@@ -6,6 +6,7 @@ package import ClusterCore
 package import Encryption
 package import Membership
 package import Raft
+package import Reactor
 package import TLS
 
 /// What may change while a node runs.
@@ -77,6 +78,10 @@ package struct RuntimeConfiguration: Sendable {
     package var storedVersion = ClusterVersion.first
     /// Nil if a setting gives the node's IP address, which then never changes.
     package var addressGuard: AddressGuard?
+    /// Nil on a machine whose host offers no clock.
+    package var hostClock: HostClock?
+    /// Why the process does not read locally: at all, or with `needsLoopback` from other hosts. Nil if it does.
+    package var localReadObstacle: LocalReadObstacle?
 
     /// What a gateway's first hellos have as `Hello.accessLevel`.
     var firstAccessLevel: UInt64? { live.control.access.isGateway && live.control.access.followsList ? 0 : nil }
@@ -98,6 +103,7 @@ package struct RuntimeConfiguration: Sendable {
     package var store: StoreConfiguration {
         var store = StoreConfiguration(memoryBytes: memoryBytes, itemBytesMax: itemBytesMax)
         store.withheldBytes = withheldBytes
+        if dataPlane.near.awaitsMemory { store.yieldedBytes = dataPlane.near.memoryBytes * workers }
         store.disk = disk
         return store
     }

@@ -19,6 +19,7 @@ package final class SharedState: Sendable {
     package let gateways = GatewayRegister()
     package let tenantRegister = TenantRegister()
     package let relays = RelayRegister()
+    let localReads = LocalReadRegister()
     let workers: [WorkerPort]
     let control: ControlPort
     let replication: ReplicationPort
@@ -363,6 +364,8 @@ final class WorkerPort: Sendable {
         /// Called once the earlier messages are taken, and the gateways that the worker serves enforce the list.
         case call(@Sendable () -> Void)
         case topology(Topology)
+        /// The store has yielded the near cache's memory.
+        case openNearCache
         case complete([Turn.Completion])
         case resetCounters(tenant: UInt32)
         /// An operator's flush by prefix; see `DataPlane.flush`.

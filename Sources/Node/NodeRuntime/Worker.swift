@@ -86,6 +86,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Connections to a unix socket do not say how long they have waited, so a stall counts even without clients.
     private let hasLocalListener: Bool
     private let readsLocally: Bool
+    private let hostClock: HostClock?
+    /// Its last reading, which is no older than the last input.
+    private var hostReading = HostReading()
     /// The port's `watchedTopics`, as the data plane has them.
     private var watchedTopics: UInt8 = 0
     private var readBytes: UInt64 = 0
@@ -102,6 +105,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hasLocalListener = configuration.clientPlaces.contains { if case .local = $0 { true } else { false } }
         readsLocally = configuration.dataPlane.near.localAfterMilliseconds != nil
+        hostClock = configuration.hostClock
         var hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -155,7 +159,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         var beforePoll = loop.readMonotonicClock()
         loop.run { now in
             // An idle worker wakes often, to tell sleep from a stall. For that it only has to read its clocks.
-            if loop.hasTimedOut, now.instant < dueAt { checkClocks() } else { dueAt = advance() }
+            if loop.hasTimedOut, now.instant < dueAt { checkClocks(hasInput: false) } else { dueAt = advance() }
             if loop.eventCount < EventLoop.eventsPerTurnMax {
                 polledAfter = beforePoll
                 plane.pointee.noteSocketsEmpty(at: beforePoll, now: now.instant)
@@ -191,18 +195,29 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Looks for a pause. Called between reading a batch of requests and executing it, because a request that arrived after
     /// a pause must not be answered under the lease from before.
     ///
-    /// - Parameter isExact: the reading must not be a kernel tick old, because the leases of local reads are too short for that.
-    private func checkClocks(isExact: Bool = false) {
+    /// - Parameters:
+    ///   - isExact: the reading must not be a kernel tick old, because the leases of local reads are too short for that.
+    ///   - hasInput: false if no request has been read since the last call. That spares a reading of the host's clock.
+    private func checkClocks(isExact: Bool = false, hasInput: Bool = true) {
         followWatchers()
         let setting = shared.clock.load()
         let hasTicked = isExact || readsLocally || SystemClock.wallMilliseconds() != loop.now.unixMilliseconds
         clock.pointee.check(hasTicked ? SystemClock.read() : loop.now, setting)
+        checkHostClock(readsAgain: hasInput)
         noteStall()
         guard clock.pointee.suspectsPause else { return }
         // A preemption between the two clock readings looks like a step, so they are read again.
         clock.pointee.check(SystemClock.read(), setting)
+        checkHostClock(readsAgain: true)
         noteStall()
         if clock.pointee.suspectsPause { shared.control.waker.wake() }
+    }
+
+    @inline(__always)
+    private func checkHostClock(readsAgain: Bool) {
+        guard let hostClock else { return }
+        if readsAgain { hostReading = hostClock.read() }
+        clock.pointee.check(host: hostReading)
     }
 
     /// Like a pause, a new watcher concerns every request that was read after it.
@@ -222,7 +237,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private var watchesStalls: Bool { !connections.isEmpty || hasLocalListener }
 
     private func executeGathered() {
-        checkClocks()
+        checkClocks(hasInput: plane.pointee.gatheredCount > 0)
         plane.pointee.executeGathered(&turn.pointee)
     }
 
@@ -403,6 +418,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             plane.pointee.adopt(topology, &turn.pointee)
             links.adopt(topology)
             gateways?.advance(isTopologyNew: true)
+        case .openNearCache: plane.pointee.openNearCache()
         case .complete(let completions):
             for completion in completions { plane.pointee.complete(completion, &turn.pointee) }
         case .flush(let filter, let finish): plane.pointee.flush(filter, &turn.pointee, finish: finish)
@@ -477,7 +493,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             hasResponse = true
             plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
         case .lease, .grant, .leaseRequest, .grantRequest:
-            if kind == .leaseRequest { checkClocks(isExact: true) }
+            if kind == .leaseRequest { checkClocks(isExact: true, hasInput: false) }
             try plane.pointee.receive(kind, body, from: peer, link: link, &turn.pointee)
         default:
             let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)

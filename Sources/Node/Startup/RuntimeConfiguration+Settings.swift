@@ -12,11 +12,14 @@ import Settings
 
 extension RuntimeConfiguration {
     /// Resolves addresses and checks what the settings cannot check alone.
+    ///
+    /// - Parameter isOnLoopback: whether its nodes may be on loopback; nil if the process's own address says that.
     static func make(
         _ settings: NodeSettings,
         _ identity: NodeIdentity,
         _ keyRing: KeyRing?,
-        _ live: LiveSettings
+        _ live: LiveSettings,
+        isOnLoopback: Bool? = nil
     ) throws(CommandError) -> RuntimeConfiguration {
         if settings.isWitness, settings.seeds.isEmpty {
             throw CommandError(.usage, "a witness cannot run alone: list the cluster's nodes in --seeds")
@@ -32,7 +35,6 @@ extension RuntimeConfiguration {
         control.replication.replicas = settings.replicas
         control.replication.partition = settings.partition
         control.replication.fenceDelayMilliseconds = settings.fenceDelayMilliseconds
-        control.replication.reads = settings.reads
         control.replication.grantsMax = settings.maxLocalKeys
         control.replication.buffers = BufferLimits(workerBytes: settings.workerBufferBytes)
         control.replication.growChangedKeys(memoryBytes: settings.memoryBytes)
@@ -51,12 +53,11 @@ extension RuntimeConfiguration {
         dataPlane.allowsWatch = !settings.disablesWatch
         dataPlane.readMilliseconds = settings.readTimeoutMilliseconds
         dataPlane.writeMilliseconds = settings.writeTimeoutMilliseconds
-        if settings.hasNearCache {
-            dataPlane.near.memoryBytes = settings.nearMemoryBytes / settings.workers
-            dataPlane.near.valueBytesMin = settings.nearItemBytesMin
-            dataPlane.near.localAfterMilliseconds = settings.readsLocally ? settings.localReadsAfterMilliseconds : nil
-            dataPlane.near.memory = MappedMemory()
-        }
+        let clocks = ClockSurvey()
+        let reads = ReadPlan(settings, clocks.evidence, isOnLoopback: isOnLoopback ?? advertised.isLoopback)
+        (control.replication.reads, dataPlane.near) = (reads.place, reads.near)
+        // A node without seeds is usually alone, and then has no near cache.
+        let nearBytes = reads.near.awaitsMemory && !settings.seeds.isEmpty ? settings.sharedNearBytes : 0
         var membership = MembershipConfiguration()
         membership.clusterName = settings.clusterName
         membership.hasGroupSeed = settings.hasGroupSeed(hostName: HostFacts.currentName)
@@ -73,7 +74,7 @@ extension RuntimeConfiguration {
             cluster: shown(cluster, advertised),
             admin: shown(admin, advertised),
             protocolVersion: Frame.version,
-            memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes - settings.withheldBytes),
+            memoryBytes: settings.isWitness ? 0 : UInt64(settings.memoryBytes - settings.withheldBytes - nearBytes),
             sawThree: identity.sawThree
         )
         var random = SystemRandomNumberGenerator()
@@ -111,6 +112,7 @@ extension RuntimeConfiguration {
             configuration.addressGuard = AddressGuard(advertised, isRouted: isRouted, peer: addresses.choice.peer)
         }
         configuration.withheldBytes = settings.withheldBytes
+        (configuration.hostClock, configuration.localReadObstacle) = (clocks.hostClock, reads.obstacle)
         try configuration.addDisk(settings)
         configuration.backlog = settings.backlog
         configuration.prefixSeparator = String(Unicode.Scalar(settings.prefixSeparator))
@@ -128,7 +130,13 @@ extension RuntimeConfiguration {
         // It has no cluster address, and needs no route to its seeds yet.
         var local = settings
         (local.seeds, local.clusterListen) = ([], HostAndPort(host: "127.0.0.1", port: 0))
-        var configuration = try make(local, NodeIdentity(), live.gatewayKey.map { KeyRing($0) }, live)
+        var configuration = try make(
+            local,
+            NodeIdentity(),
+            live.gatewayKey.map { KeyRing($0) },
+            live,
+            isOnLoopback: settings.seeds.contains(where: NodeSettings.isLoopback)
+        )
         var random = SystemRandomNumberGenerator()
         configuration.own = MemberRecord(
             id: NodeID(using: &random),

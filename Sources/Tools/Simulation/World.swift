@@ -321,7 +321,7 @@ package final class World {
     @discardableResult
     func tell<Result>(_ process: Process, _ body: (inout ControlPlane, inout ControlCall) -> Result) -> Result {
         let thread = process.threads[0]
-        process.control.readClocks(process.node.now(at: time), &thread.call)
+        process.control.readClocks(process.node.now(at: time), host: hostReading(process), &thread.call)
         return body(&process.control, &thread.call)
     }
 
@@ -334,6 +334,7 @@ package final class World {
     func context(_ process: Process, at begin: UInt64) -> Context {
         var clock = WorkerClock(process.clockSetting)
         clock.check(process.node.now(at: time), process.clockSetting)
+        if let host = hostReading(process) { clock.check(host: host) }
         return clock.context(at: process.node.instant(at: begin), leaseUntil: process.control.leaseUntil)
     }
 

@@ -30,6 +30,49 @@ import Testing
         #expect(clock.context(at: instant, leaseUntil: lease.advanced(byMilliseconds: 200)).mayServe)
     }
 
+    @Test(arguments: [
+        (HostReading(leadMilliseconds: 30), false), (HostReading(leadMilliseconds: 50), true),
+        (HostReading(leadMilliseconds: -50), true), (HostReading(marker: 1), true), (HostReading.failed, true),
+    ])
+    func `the host shows a pause that the machine's own clocks have missed`(host: HostReading, isPause: Bool) {
+        let (reading, lease) = (TestCluster.start, Instant.distantFuture)
+        var setting = ClockSetting(origin: reading.origin)
+        setting.host = HostReading()
+        var clock = WorkerClock(setting)
+        clock.check(reading, setting)
+        clock.check(host: host)
+        let context = clock.context(at: reading.instant, leaseUntil: lease)
+        #expect(context.mayServe == !isPause && context.mayUsePermits == !isPause)
+        #expect((context.wallMilliseconds &- reading.unixMilliseconds < LocalLease.milliseconds) == !isPause)
+
+        setting.host = host
+        clock.check(reading, setting)
+        clock.check(host: host)
+        let later = clock.context(at: reading.instant, leaseUntil: lease)
+        #expect(later.mayServe && later.mayUsePermits == !host.hasFailed)
+    }
+
+    @Test(arguments: [(false, false, true), (true, false, false), (false, true, false)])
+    func `no lease is asked for beyond loopback or without memory, where those are needed`(
+        needsLoopback: Bool,
+        awaitsMemory: Bool,
+        asks: Bool
+    ) {
+        var configuration = DataPlaneConfiguration()
+        (configuration.near.memoryBytes, configuration.near.localAfterMilliseconds) = (1 << 20, 0)
+        (configuration.near.needsLoopback, configuration.near.awaitsMemory) = (needsLoopback, awaitsMemory)
+        let gateway = TestWorker.gateway(configuration: configuration)
+        func sendsMoreThanRead(_ key: String) -> Bool {
+            gateway.turn.removeAll()
+            TestClient(gateway).send("get \(key)\r\n")
+            return gateway.turn.sends.count > 1
+        }
+        #expect(sendsMoreThanRead("a") == asks)
+        guard awaitsMemory else { return }
+        gateway.plane.openNearCache()
+        #expect(sendsMoreThanRead("b"))
+    }
+
     /// Node 0 is the primary. It writes one key while its clock is a year ahead, and then gets `flush_all 2`.
     private func flushAfterFutureWrite(_ cluster: TestCluster) throws {
         cluster.now.unixMilliseconds += Self.year

@@ -35,7 +35,7 @@ VALUES = dict(
     store.saved-lifetime=10m stop.on-stop=drain stop.delay=7 admin.listen=[::1] admin.socket=/run/a.sock
     admin.tokens-file=/tokens admin.tls-certificate=/a.pem admin.tls-key=/b.pem admin.metrics-listen=127.0.0.7:9100
     admin.prefix-separator=/ admin.insecure=true admin.hide-keys=true log.level=warn
-    client.local-reads=true client.local-reads-after=2s cluster.max-local-keys=9
+    client.local-reads=true client.local-reads-after=2s cluster.max-local-keys=9 cluster.clock=trusted
     """.split()
 )
 DEPEND_ON_HOST = ("name", "data-dir", "workers", "admin.socket")

@@ -40,6 +40,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
     package var membersWithOtherSettings: [String]?
     /// Nil unless an outage has ended within the last hour.
     package var lastOutage: OutageReport?
+    /// Nil if there are none.
+    package var withoutLocalReads: [LocalReadGap]?
 
     package static let empty = Self()
 

@@ -60,6 +60,8 @@ package struct DoctorReport: Codable, Hashable, Sendable {
     package var findings: [Finding]
     /// Problems that fail no check, a sentence each; nil if there are none.
     package var warnings: [String]?
+    /// Nil if there are none.
+    package var withoutLocalReads: [LocalReadGap]?
 
     package init(node: String, settings: String, members: [Member], findings: [Finding]) {
         self.node = node

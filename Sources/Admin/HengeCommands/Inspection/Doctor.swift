@@ -20,7 +20,8 @@ struct Doctor: ContextCommand {
             not a problem.
 
             It also warns if a member has an unusable file, settings that wait for a reload or a restart, an outdated key \
-            file, a certificate that expires within 14 days, or a client port that other hosts can use without a login.
+            file, a certificate that expires within 14 days, or a client port that other hosts can use without a login. \
+            It names the nodes and gateways that do without local reads, with the cause and the remedy.
             """
     )
 
@@ -56,6 +57,7 @@ enum DoctorText {
             text += "\(PlainText.safe(finding.check)): \(PlainText.safe(finding.text))\n"
         }
         for warning in report.warnings ?? [] { text += "warning: \(PlainText.safe(warning))\n" }
+        for gap in report.withoutLocalReads ?? [] { text += PlainText.safe(gap.summary) + "\n" }
         guard report.findings.isEmpty else { return text }
         return text + "all checks passed" + (report.warnings?.isEmpty == false ? ", with warnings\n" : "\n")
     }

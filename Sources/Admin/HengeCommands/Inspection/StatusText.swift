@@ -92,6 +92,7 @@ struct StatusText {
         if warnings.count > warningsMax {
             notes.append("\(warningsMax) of \(warnings.count) warnings are shown; 'henge status -o wide' lists all")
         }
+        notes += (status.withoutLocalReads ?? []).map(\.summary)
         if let outage = status.lastOutage, outage.flushed { notes.append(outage.summary) }
         if let upgrade = status.upgrade.flatMap(UpgradeText.summary) { notes.append(upgrade) }
         if !status.ready { notes.append("\(status.node) is not ready to serve") }

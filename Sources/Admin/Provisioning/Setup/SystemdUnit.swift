@@ -6,6 +6,9 @@ struct SystemdUnit: Supervisor {
     /// Longer than the units' `TimeoutStartSec`.
     private static let commandMilliseconds: UInt64 = 120_000
 
+    /// Makes the clock of a virtual machine's host readable. An image may have been built on another kind of machine.
+    private static let hostClockScript = "/usr/lib/henge/open-host-clock"
+
     static var isSystemdRunning: Bool { Files.exists("/run/systemd/system") }
 
     let name: String
@@ -30,6 +33,8 @@ struct SystemdUnit: Supervisor {
 
     func start() throws -> String? {
         let wasRunning = try isRunning()
+        // If it fails, the process serves without local reads, and `henge status` says why.
+        _ = try? run(Self.hostClockScript)
         let enabled = try run("systemctl", "enable", name)
         guard enabled.isDone else { throw CommandError(.failed, "cannot enable \(name): \(enabled.output)") }
         guard try run("systemctl", "start", name).isDone else {

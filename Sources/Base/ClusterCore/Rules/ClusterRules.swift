@@ -38,6 +38,8 @@ package struct ClusterRules: RuleSet {
     package var finalizeAwaitsMembers = true
     /// A pause during which the monotonic clock stopped voids the lease.
     package var detectsPauses = true
+    /// So does one that only the host's clock shows.
+    package var followsHostClock = true
     /// A voter counts a node's silence only while it runs itself and is in touch with a quorum.
     package var discountsVoterPauses = true
     /// A large cluster fences more slowly while several nodes are late.

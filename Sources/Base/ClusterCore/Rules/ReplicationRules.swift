@@ -177,6 +177,8 @@ package struct ReplicationRules: RuleSet {
 
     // MARK: Local reads
 
+    /// By default, only a process that trusts its clock uses local reads and read permits.
+    package var readLeasesNeedTrustedClock = true
     /// A write revokes the grants of its key.
     package var writesRevokeGrants = true
     /// It runs only when the holders have confirmed, or their leases have ended.

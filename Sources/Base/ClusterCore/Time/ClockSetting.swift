@@ -2,16 +2,22 @@
 ///
 /// The control plane decides it and the shell passes it to the workers.
 package struct ClockSetting: Hashable, Sendable {
+    /// Another clock that gains more on the monotonic clock between two readings indicates a pause.
+    package static var pauseMilliseconds: Int64 { 40 }
+
     /// The cluster time at instant zero, in milliseconds since 1970.
     package var origin: Int64
     /// The cluster time pauses at this value until a correction backwards has been absorbed.
     package var floorMilliseconds: UInt64 = 0
     /// A reading whose `Now.origin` is higher shows a pause that the control plane has not handled yet.
     package var wallOriginMax = Int64.max
+    /// The host's reading that the control plane has accepted; nil if pauses are not looked for. A reading that differs
+    /// from it by more than `pauseMilliseconds` shows one too.
+    package var host: HostReading?
     /// A lease that ends no later than this was granted before a pause and is void.
     package var voidLeaseUntil = Instant(nanoseconds: 0)
-    /// The total time for which the monotonic clock may have paused, judged by the wall clock and the voters. It only
-    /// grows.
+    /// The total time for which the monotonic clock may have paused, judged by the wall clock, the host and the
+    /// voters. It only grows.
     package var pausedMilliseconds: UInt64 = 0
 
     package init(origin: Int64) { self.origin = origin }

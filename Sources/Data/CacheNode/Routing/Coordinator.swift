@@ -229,11 +229,19 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(__always)
     mutating func readLocally(_ frame: RequestFrame, hash: UInt64, valueBytesMax: Int, _ turn: inout Turn) -> ReplyView?
     {
-        if routes.role(in: Slice.index(of: hash)) == .primary { return nil }
+        let slice = Slice.index(of: hash)
+        guard routes.role(in: slice) != .primary, mayHoldKeys(of: slice, turn.context) else { return nil }
         if deletes.mayHoldBack, configuration.rules.localReadsAwaitKeptDeletes, deletes.holdsBack(frame.key) {
             return nil
         }
         return near.local?.read(frame, hash: hash, valueBytesMax: valueBytesMax, routes, &counters, &turn)
+    }
+
+    /// Whether the near cache is on, and the clock is good enough for a lease from the slice's primary.
+    @inline(__always)
+    private func mayHoldKeys(of slice: Int, _ context: Context) -> Bool {
+        near.isOn && !context.hasHostClockFailed
+            && (!configuration.near.needsLoopback || routes.isOnLoopback(routes.primary(of: slice)))
     }
 
     /// Continues a request that this node's shard has not answered with an outcome.
@@ -290,7 +298,10 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         counters.forwarded += 1
         // Each attempt gets a new id, so that a late response to an earlier one is ignored.
         let attempt = requests.renumber(id)
-        if near.isOn { near.local?.willSend(request, as: attempt, to: peer, routes, &turn) }
+        // A write must end its key's grant in any case.
+        if near.isOn, !request.pointee.isRead || mayHoldKeys(of: request.pointee.slice, turn.context) {
+            near.local?.willSend(request, as: attempt, to: peer, routes, &turn)
+        }
         ReadOrder.noteAttempt(of: request, at: peer)
         forwarder.send(request, as: attempt, to: peer, routes, &turn)
         requests.wakeFollowers(of: request)

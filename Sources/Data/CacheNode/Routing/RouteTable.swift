@@ -41,6 +41,8 @@ struct RouteTable: ~Copyable {
 
     /// The `Requester.tag` of each member, by its number.
     private var tags: [UInt32?] = []
+    /// Members whose addresses are on loopback.
+    private var onLoopback = PeerSet()
 
     /// Whether any topology so far has named this node as a primary.
     private(set) var hasBeenPrimary = false
@@ -69,7 +71,7 @@ struct RouteTable: ~Copyable {
         routes = .allocate(capacity: Slice.count)
         routes.initialize(repeating: Route(primary: .none, epoch: 0), count: Slice.count)
         refresh(0..<Slice.count)
-        refreshTags()
+        refreshPeers()
     }
 
     deinit {
@@ -99,6 +101,8 @@ struct RouteTable: ~Copyable {
 
     @inline(__always)
     func isConnected(to peer: PeerNumber) -> Bool { connected.contains(peer) }
+
+    func isOnLoopback(_ peer: PeerNumber) -> Bool { onLoopback.contains(peer) }
 
     /// With `PeerNumber.none` if a slice has no primary.
     var primaries: [PeerNumber] { sliceCounts.enumerated().compactMap { $1 > 0 ? PeerNumber(UInt32($0)) : nil } }
@@ -137,7 +141,7 @@ struct RouteTable: ~Copyable {
             refresh(0..<Slice.count)
         }
         let hasNewPeers = topology.peers != old.peers
-        if hasNewPeers { refreshTags() }
+        if hasNewPeers { refreshPeers() }
         if hasNewPeers || own != old.own || !areAllConnected { refreshConnected() }
     }
 
@@ -193,9 +197,11 @@ struct RouteTable: ~Copyable {
         }
     }
 
-    private mutating func refreshTags() {
+    private mutating func refreshPeers() {
         tags = Array(repeating: nil, count: Int(topology.peers.last?.number.value ?? 0) + 1)
         for peer in topology.peers { tags[Int(peer.number.value)] = Requester.tag(of: peer.nodeGeneration) }
+        onLoopback = PeerSet()
+        for peer in topology.peers where peer.cluster.address.isLoopback { onLoopback.insert(peer.number) }
     }
 
     private mutating func refreshConnected() {

@@ -366,6 +366,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     // MARK: - Local reads
 
+    mutating func openNearCache() { coordinator.near.open() }
+
     /// Answers a prepared plain read from the near cache, if it may. Returns whether it did.
     ///
     /// - Parameter isShort: the caller has memory for tiny values only.

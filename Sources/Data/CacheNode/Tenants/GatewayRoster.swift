@@ -14,6 +14,7 @@ package struct GatewayRoster: Sendable {
         /// The client connections of each of its tenants.
         package var tenants: [UInt32: Int]
         package var heardAt: Instant
+        package var obstacle: LocalReadObstacle?
         /// False once its connection has closed, or it has been silent. It may follow another node then.
         package var isFollowing = true
         fileprivate var wasSuspected = false
@@ -62,7 +63,8 @@ package struct GatewayRoster: Sendable {
             phase: summary.phase,
             connections: Int(summary.connections),
             tenants: [:],
-            heardAt: now
+            heardAt: now,
+            obstacle: summary.obstacle
         )
         var counts: [(UInt32, TenantCounts)] = []
         for tenant in summary.tenants where Users.isName(tenant.name) {

@@ -83,7 +83,10 @@ extension Administration {
             return true
         case .sharedEvents: return await eventKeeper.sharedEvents()
         case .gateways:
-            return node.shared.tenantRegister.withState { HeardGateways($0.roster, now: SystemClock.monotonic()) }
+            let own = localReadSurvey.own
+            return node.shared.tenantRegister.withState {
+                HeardGateways($0.roster, withoutLocalReads: own, now: SystemClock.monotonic())
+            }
         case .historyPart(let unixSeconds): return await historyKeeper.part(at: unixSeconds)
         case .historySums(let tenant, let since): return await historyKeeper.ownSums(tenant: tenant, since: since)
         case .watch(let subscription): return tenantReporter.requests(subscription)

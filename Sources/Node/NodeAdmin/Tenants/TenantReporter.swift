@@ -14,8 +14,11 @@ struct HeardGateways: Codable, Sendable {
     var ageMilliseconds: [String: UInt64]
     /// The tenants of those gateways.
     var tenants: [String]
+    /// The member itself and the gateways that follow it, as far as they do without local reads; nil if there are none.
+    var withoutLocalReads: [LocalReadSurvey.Process]?
 
-    init(_ roster: GatewayRoster, now: Instant) {
+    init(_ roster: GatewayRoster, withoutLocalReads: [LocalReadSurvey.Process], now: Instant) {
+        self.withoutLocalReads = withoutLocalReads.isEmpty ? nil : withoutLocalReads
         let ages = roster.gateways.map { ($0.key.gateway.description, now.milliseconds(since: $0.value.heardAt)) }
         let names = roster.names
         ageMilliseconds = Dictionary(ages, uniquingKeysWith: min)

@@ -134,7 +134,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
 
     /// Sets the time of `call` to the cluster's, and lets the plane detect a pause.
     private func readClocks() {
-        plane.readClocks(loop.readClock(), &call)
+        plane.readClocks(loop.readClock(), host: shared.configuration.hostClock?.read(), &call)
     }
 
     // MARK: - Iterations
@@ -319,6 +319,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
             shared.topology = topology
+            shared.localReads.follow(topology)
             shared.replication.post(.topology(topology))
         case .buildRing(let order): ringQueue.async { [shared] in shared.control.post(.ringBuilt(order.build())) }
         case .command(let command): shared.replication.post(.command(command))

@@ -127,6 +127,7 @@ final class GatewayLoop {
         case .send(let request): call?.send(request)
         case .publish(let topology):
             paths.adopt(topology)
+            shared.localReads.follow(topology)
             shared.replicas.store(topology.replicas, ordering: .relaxed)
             for worker in shared.workers { worker.post(.topology(topology)) }
         case .adjustClock(let setting): shared.clock.store(setting)

@@ -62,6 +62,7 @@ struct GatewayReporter {
         let name = GatewayRoster.word(configuration.name)
         var summary = GatewayNews.Summary(name: name, version: configuration.version, phase: phase)
         summary.connections = UInt32(clamping: shared.connections.load(ordering: .relaxed))
+        summary.obstacle = shared.localReadObstacle
         summary.tenants = names.map { number, name in
             .init(
                 name: name,

@@ -18,6 +18,9 @@ final class ReplicationLoop: LinkOwner {
     private let resyncs: ResyncBatch?
     /// Nil without a disk tier.
     private let disk: DiskReader?
+    private let hostClock: HostClock?
+    /// See `NearCacheConfiguration.awaitsMemory`.
+    private var owesNearMemory: Bool
 
     init(loop: EventLoop, shared: SharedState, plane: consuming ReplicationPlane, pages: HugePages?) {
         self.pages = pages
@@ -29,6 +32,7 @@ final class ReplicationLoop: LinkOwner {
         let configuration = shared.configuration
         resyncs = shared.shards.flatMap { ResyncBatch(shards: $0, workers: configuration.workers, context) }
         disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
+        (hostClock, owesNearMemory) = (configuration.hostClock, configuration.dataPlane.near.awaitsMemory)
         hello = Hello(
             clusterName: configuration.clusterName,
             node: configuration.own.id,
@@ -52,6 +56,7 @@ final class ReplicationLoop: LinkOwner {
         let (setting, reading) = (shared.clock.load(), loop.readClock())
         var clock = WorkerClock(setting)
         clock.check(reading, setting)
+        if let hostClock { clock.check(host: hostClock.read()) }
         turn.context = clock.context(at: reading.instant, leaseUntil: leaseUntil)
     }
 
@@ -79,6 +84,7 @@ final class ReplicationLoop: LinkOwner {
         deliver()
         links.flush()
         disk?.startReads { plane.takeDiskRead() }
+        if owesNearMemory { yieldNearMemory() }
         pages?.advance(to: loop.now.instant)
         port.windowBytes.store(plane.resyncWindowBytes, ordering: .relaxed)
         port.backoffCount.store(plane.resyncBackoffCount, ordering: .relaxed)
@@ -87,6 +93,14 @@ final class ReplicationLoop: LinkOwner {
         // A worker may have run just before it could see the flag.
         noteWorkers()
         return min(plane.nextDeadline, links.nextDeadline)
+    }
+
+    /// A node that is alone keeps all of its memory for the store.
+    private func yieldNearMemory() {
+        guard shared.localReads.hasPeers, shared.shards?.yieldMemory() == true else { return }
+        owesNearMemory = false
+        shared.localReads.noteMemory()
+        for worker in shared.workers { worker.post(.openNearCache) }
     }
 
     private func noteWorkers() {

@@ -42,6 +42,8 @@ package enum GatewayNews: Hashable, Sendable {
         /// All client connections, with or without a tenant.
         package var connections: UInt32 = 0
         package var tenants: [Tenant] = []
+        /// Nil if the gateway reads locally, or does not say. It is the frame's only field.
+        package var obstacle: LocalReadObstacle?
 
         package init(name: String, version: String, phase: Phase) {
             (self.name, self.version, self.phase) = (name, version, phase)
@@ -52,6 +54,8 @@ package enum GatewayNews: Hashable, Sendable {
         let start = Frame.begin(.gatewayNews, in: &buffer)
         switch self {
         case .summary(let summary):
+            if let obstacle = summary.obstacle { buffer.append(obstacle.rawValue) }
+            Frame.endFields(start, in: &buffer)
             buffer.append([1, summary.phase.rawValue])
             for text in [summary.name, summary.version] { buffer.appendShortText(text) }
             buffer.appendInteger(summary.connections)
@@ -82,12 +86,14 @@ package enum GatewayNews: Hashable, Sendable {
     }
 
     package init(_ body: UnsafeRawBufferPointer) throws(MalformedBytes) {
-        var reader = try ByteReader(behindFieldsOf: body)
+        var reader = ByteReader(body)
+        var fields = try reader.fields()
         switch try reader.integer(UInt8.self) {
         case 1:
             guard let phase = Summary.Phase(rawValue: try reader.integer()) else { throw MalformedBytes() }
             var summary = Summary(name: try reader.shortText(), version: try reader.shortText(), phase: phase)
             summary.connections = try reader.integer()
+            if fields.remaining > 0 { summary.obstacle = LocalReadObstacle(rawValue: try fields.integer()) }
             while reader.remaining > 0 {
                 let (name, connections) = (try reader.shortText(), try reader.integer(UInt32.self))
                 summary.tenants.append(.init(name: name, connections: connections, counts: try TenantCounts(&reader)))

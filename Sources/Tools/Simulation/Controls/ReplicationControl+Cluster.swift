@@ -153,6 +153,12 @@ extension ReplicationControl {
             in: "nodes=3; freeze n3; partition n3 | n1 n2; run 3000; resume n3; run 1000"
         ),
         ReplicationControl(
+            "followsHostClock",
+            NodeRules(cluster: .without(\.followsHostClock)),
+            breaks: .nothingStale,
+            in: PauseRace.schedule(.host, [(.primary, 3000)])
+        ),
+        ReplicationControl(
             "voterPauses",
             NodeRules(cluster: .without(\.discountsVoterPauses)),
             breaks: .noNeedlessFencing,

@@ -19,6 +19,12 @@ extension ReplicationControl {
             breaks: .nothingStale,
             in: "nodes=3 clients=12 readers=8 nodeLocalReads=true; run 1000"
         ),
+        ReplicationControl(
+            "readLeasesNeedTrustedClock",
+            NodeRules(.without(\.readLeasesNeedTrustedClock)),
+            breaks: .nothingStale,
+            in: PauseRace.schedule(.untrusted, [(.replica, 300), (.gateway, 80)])
+        ),
         .init("writesRevokeGrants", \.writesRevokeGrants, breaks: .nothingStale, in: .write),
         .init("writesAwaitHolders", \.writesAwaitHolders, breaks: .nothingStale, in: .cutOff),
         .init("confirmationsEndWaits", \.confirmationsEndWaits, breaks: .promptWrites, in: .write),

@@ -13,6 +13,8 @@ struct MachineClock {
     private let driftMillionths: Int64
     private var slewMillionths: Int64 = 0
     private(set) var isFrozen = false
+    /// Whether the wall clock stands still too while `isFrozen`.
+    private var isWallFrozen = false
     /// When the rate last changed, with the monotonic clock's reading and the wall clock's added error at that time.
     private var anchorTime: UInt64 = 0
     private var anchorNanoseconds: UInt64
@@ -37,6 +39,11 @@ struct MachineClock {
         UInt64(Self.unixMillisecondsAtStart + skewMilliseconds + error(at: time) + Int64(time / 1_000_000))
     }
 
+    /// The host's clock keeps the virtual time.
+    func hostReading(at time: UInt64) -> HostReading {
+        HostReading(leadMilliseconds: (Int64(time) - Int64(instant(at: time).nanoseconds)) / 1_000_000)
+    }
+
     /// The virtual time at which the monotonic clock shows `instant`, or a little later.
     func time(of instant: Instant) -> UInt64 {
         guard instant.nanoseconds > anchorNanoseconds else { return 0 }
@@ -58,15 +65,17 @@ struct MachineClock {
         slewMillionths = thousandths * 1000
     }
 
-    /// Stops or continues the monotonic clock. The wall clock keeps time, so a paused process sees it jump.
-    mutating func setFrozen(_ isFrozen: Bool, at time: UInt64) {
+    /// Stops or continues the monotonic clock. The wall clock keeps time, so a paused process sees it jump,
+    /// unless it is included.
+    mutating func setFrozen(_ isFrozen: Bool, includingWall: Bool = false, at time: UInt64) {
         guard isFrozen != self.isFrozen else { return }
         moveAnchor(to: time)
-        self.isFrozen = isFrozen
+        (self.isFrozen, isWallFrozen) = (isFrozen, isFrozen && includingWall)
     }
 
     private func error(at time: UInt64) -> Int64 {
-        errorMilliseconds + (Int64(time) - Int64(anchorTime)) * slewMillionths / 1_000_000_000_000
+        if isWallFrozen { return errorMilliseconds - Int64(time / 1_000_000) + Int64(anchorTime / 1_000_000) }
+        return errorMilliseconds + (Int64(time) - Int64(anchorTime)) * slewMillionths / 1_000_000_000_000
     }
 
     private mutating func moveAnchor(to time: UInt64) {

@@ -16,6 +16,18 @@ extension World {
         quality.noteClockFault(at: time)
     }
 
+    /// Pauses a virtual machine for a time. None of its own clocks shows that afterwards.
+    func stopClocks(of process: Process, milliseconds: UInt64) {
+        if process.gateway == nil {
+            pause(process.node.index)
+        } else {
+            (process.isPaused, process.pausedAt) = (true, time)
+        }
+        process.node.clock.setFrozen(true, includingWall: true, at: time)
+        quality.noteClockFault(at: time)
+        schedule(.application { [unowned self] in resume(process) }, after: milliseconds * 1_000_000)
+    }
+
     /// Pauses a virtual machine: its monotonic clock stops until `resume`.
     package func freeze(_ index: Int) {
         guard isAlive(index) else { return }

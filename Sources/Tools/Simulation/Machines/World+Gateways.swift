@@ -92,7 +92,7 @@ extension World {
         // Small, so that entries are evicted. The first gateway keeps values of any size.
         configuration.near.memoryBytes = NearRaceScript.memoryBytes
         if machine === gatewayMachines.first { configuration.near.valueBytesMin = 0 }
-        if options.load.hasLocalReads {
+        if options.load.hasLocalReads, trustsClocks {
             configuration.near.localAfterMilliseconds = machine === gatewayMachines.first ? 50 : 0
         }
         startKeptDeletes(of: process, passed: handoff?.deletes)

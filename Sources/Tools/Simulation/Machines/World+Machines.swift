@@ -37,7 +37,7 @@ extension World {
         replication.replicas = node.replicas
         replication.partition = node.partition
         replication.fenceDelayMilliseconds = node.fenceDelayMilliseconds
-        replication.reads = options.reads
+        replication.reads = trustsClocks ? options.reads : .primary
         if let permit = options.permitMilliseconds { replication.readMilliseconds = permit }
         replication.rules = options.rules.replication
         if options.isUnrepaired {
@@ -76,7 +76,7 @@ extension World {
         if let timeout = options.load.writeTimeoutMilliseconds { dataPlane.writeMilliseconds = timeout }
         dataPlane.buffers = replication.buffers
         dataPlane.rules = options.rules.replication
-        if options.load.hasNodeLocalReads {
+        if options.load.hasNodeLocalReads, trustsClocks {
             dataPlane.near.memoryBytes = NearRaceScript.memoryBytes
             dataPlane.near.localAfterMilliseconds = index == 0 ? 50 : 0
             if index == 0 { dataPlane.near.valueBytesMin = 0 }

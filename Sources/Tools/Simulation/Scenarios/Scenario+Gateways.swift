@@ -50,9 +50,22 @@ extension Scenario {
         return scenario
     }
 
+    private static func stoppedClocks(
+        _ name: String,
+        _ platform: SimulatedPlatform,
+        also further: [(race: PauseRace, milliseconds: UInt64)] = []
+    ) -> Scenario {
+        let races = [PauseRace.replica, .thirdNode, .gateway].flatMap { race in
+            [50, 500 as UInt64].map { (race: race, milliseconds: $0) }
+        }
+        return scripted(name, PauseRace.schedule(platform, races + further))
+    }
+
     static let ofGateways: [Scenario] = [
         hotValues,
         localReadsAtNodes,
+        stoppedClocks("stopped clocks that are not trusted", .untrusted),
+        stoppedClocks("stopped clocks beside a clock of the host", .host, also: [(.primary, 3000)]),
         local("local reads across a quick reboot", .reboot),
         local("local reads across a hot restart", .restart),
         local("a lease for local reads that arrives late", .lateLease),

@@ -206,6 +206,8 @@ package struct Scenario: Sendable {
         case diskRace(DiskRace)
         case nearRace(NearRace)
         case localRace(LocalRace)
+        /// All clocks of a machine stand still for so many milliseconds.
+        case pauseRace(PauseRace, UInt64)
         case linkRace(LinkRace)
         case outageRace(OutageRace)
         /// Until the next `heal`.
@@ -551,6 +553,7 @@ extension Scenario {
         case .outageRace(let race): OutageRaceScript(world)?.run(race)
         case .nearRace(let race): NearRaceScript(world)?.run(race)
         case .localRace(let race): LocalRaceScript(world)?.run(race)
+        case .pauseRace(let race, let milliseconds): race.run(milliseconds: milliseconds, in: world)
         case .cutGateways(let milliseconds): world.cutGateways(milliseconds: milliseconds)
         case .slewGateways(let thousandths): world.slewGateways(thousandths: thousandths)
         }

@@ -57,6 +57,8 @@ package struct Load: Hashable, Sendable {
     package var hasLocalReads = false
     /// Likewise for the nodes whose program can.
     package var hasNodeLocalReads = false
+    /// An untrusted clock overrules these two and `reads=nearest`, which stand for the defaults.
+    package var clock = SimulatedPlatform.trusted
     /// The registers whose number begins with 1 are sessions. Otherwise no key is.
     package var hasSessions = false
     package var afterOutage = OutagePolicy.auto

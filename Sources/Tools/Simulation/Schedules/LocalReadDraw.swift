@@ -1,12 +1,15 @@
 import ClusterCore
 
-/// Switches local reads on in three of four random schedules with gateways, and adds faults of those gateways. A
-/// quarter of all schedules have them at the nodes.
+/// Draws the clocks and local reads of a random schedule, and adds faults of the gateways that read locally.
+///
+/// Most schedules have the defaults: local reads at all nodes and gateways, unless the clock is untrusted. One in eight
+/// turns them off at the nodes, and one in eight at the gateways.
 enum LocalReadDraw {
     private static let openingOneIn: UInt64 = 120
 
-    /// A few seeds begin with a `LocalRace`.
+    /// A few seeds begin with a `LocalRace` or a `PauseRace`.
     static func opening(seed: UInt64) -> Scenario? {
+        if seed % openingOneIn == 67 { return stoppedClocks(seed: seed) }
         guard seed % openingOneIn == 7 else { return nil }
         let races: [LocalRace] = [.cutOff, .lateLease, .frozen, .idle, .newLink, .expiry, .fenced, .reboot]
         var scenario = Scenario("", nodes: 3, [.localRace(races[Int(seed / openingOneIn) % races.count])])
@@ -14,10 +17,22 @@ enum LocalReadDraw {
         return scenario
     }
 
+    private static func stoppedClocks(seed: UInt64) -> Scenario {
+        var random = Xoshiro256(seed: seed ^ 0x7061_7573_65)
+        let race = PauseRace.allCases[Int(seed / openingOneIn) % PauseRace.allCases.count]
+        let platform: SimulatedPlatform = race == .primary || Bool.random(using: &random) ? .host : .untrusted
+        let milliseconds = UInt64.random(in: 50...(race == .primary ? 4000 : 500), using: &random)
+        var scenario = Scenario.scripted("", PauseRace.schedule(platform, [(race, milliseconds)]))
+        scenario.clients = 1
+        return scenario
+    }
+
     static func apply(to scenario: inout Scenario, seed: UInt64) {
         var random = Xoshiro256(seed: seed ^ 0x6c6f_6361_6c)
-        scenario.load.hasNodeLocalReads = KeyHash.mix(seed).isMultiple(of: 4)
-        guard scenario.gateways > 0, Int.random(in: 0..<4, using: &random) > 0 else { return }
+        let draw = KeyHash.mix(seed)
+        scenario.load.hasNodeLocalReads = draw % 8 != 1
+        scenario.load.clock = draw / 8 % 8 == 0 ? .untrusted : draw / 8 % 8 == 1 ? .host : .trusted
+        guard scenario.gateways > 0, Int.random(in: 0..<8, using: &random) > 0 else { return }
         scenario.load.hasLocalReads = true
         // A lease ends 40 ms after the last read, and a grant with the next write.
         if Bool.random(using: &random) {

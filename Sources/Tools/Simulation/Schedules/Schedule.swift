@@ -17,7 +17,7 @@ package struct Schedule: Sendable {
         case sessions, afterOutage
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
-        case sweep, localReads, nodeLocalReads
+        case sweep, localReads, nodeLocalReads, clock
         case asideThreads, asideWait, asideWindow, asideFlushes, openMisses, disk, diskRegion, diskBuffer, diskAfter
         case diskDelay, diskBandwidth, diskMixed, compression, racers, partition, reads, seed, takesOvertaken
         case evictsAlone, unrepaired, permit
@@ -103,6 +103,7 @@ package struct Schedule: Sendable {
         if load.hasCompression { options.append("compression=true") }
         if load.hasLocalReads { options.append("localReads=true") }
         if load.hasNodeLocalReads { options.append("nodeLocalReads=true") }
+        if load.clock != .trusted { options.append("clock=\(load.clock)") }
         if load.hasSessions { options.append("sessions=true") }
         if load.afterOutage != .auto { options.append("afterOutage=\(load.afterOutage.rawValue)") }
         if load.diesWithPower { options.append("diesWithPower=true") }
@@ -224,6 +225,11 @@ package struct Schedule: Sendable {
         case .compression: scenario.load.hasCompression = try flag()
         case .localReads: scenario.load.hasLocalReads = try flag()
         case .nodeLocalReads: scenario.load.hasNodeLocalReads = try flag()
+        case .clock:
+            guard let platform = SimulatedPlatform(rawValue: String(parts[1])) else {
+                throw ScheduleError("'\(word)': clock is trusted, untrusted or host")
+            }
+            scenario.load.clock = platform
         case .pipeline: scenario.load.pipelineCountMax = try count(1...10_000)
         case .keyPipelines: scenario.load.keyPipelineOneIn = try count(1...10_000)
         case .sessions: scenario.load.hasSessions = try flag()

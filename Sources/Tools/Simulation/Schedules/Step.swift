@@ -12,7 +12,7 @@ extension Scenario.Step {
         case checkVisits, compareSurplus, restartGateways, pauseGateways, stopGateways, hotRestartGateways
         case setGatewaySeeds, delayFeeds, addCluster, restart, awaitSuccessor, saveOnStop, loseSavedStore, startAll
         case limitSavedStore, clientLoss
-        case cutGateways, slewGateways, localRace
+        case cutGateways, slewGateways, localRace, pauseRace
         case reserve, flood, checkReservations
         case app
         case flushPrefix, awaitSweep
@@ -154,6 +154,7 @@ extension Scenario.Step {
         case .outageRace(let race): "outageRace \(race)"
         case .nearRace(let race): "nearRace \(race)"
         case .localRace(let race): "localRace \(race)"
+        case .pauseRace(let race, let milliseconds): "pauseRace \(race) \(milliseconds)"
         case .cutGateways(let milliseconds): "cutGateways \(milliseconds)"
         case .slewGateways(let thousandths): "slewGateways \(thousandths)"
         }
@@ -297,6 +298,7 @@ extension Scenario.Step {
         case .outageRace: self = .outageRace(try words.choice("race"))
         case .nearRace: self = .nearRace(try words.choice("race"))
         case .localRace: self = .localRace(try words.choice("race"))
+        case .pauseRace: self = .pauseRace(try words.choice("race"), try words.number("a time"))
         case .cutGateways: self = .cutGateways(try words.number("a time"))
         case .slewGateways:
             let limit = MachineClock.slewThousandthsMax
@@ -343,6 +345,7 @@ extension Scenario.Step {
             .compareFrequencies, .saveOnStop, .endReadTimes, .stopWrites, .restartGateways, .pauseGateways, .visit,
             .checkVisits, .stopGateways, .hotRestartGateways, .delayFeeds, .addCluster, .setCacheAside, .race,
             .referenceLoad, .burst, .readBursts, .checkBursts, .diskRace, .nearRace, .outageRace, .localRace,
+            .pauseRace,
             .cutGateways, .slewGateways:
             []
         }
@@ -401,7 +404,7 @@ extension Scenario.Step {
             .fault
         case .loss, .lossOfAll, .clientLoss, .slow, .late, .form, .allowSecondCluster, .bearLoad, .diskRace, .nearRace,
             .linkRace,
-            .outageRace, .localRace:
+            .outageRace, .localRace, .pauseRace:
             .generalFault
         }
     }

@@ -169,6 +169,9 @@ package final class ShardTable: @unchecked Sendable {
         return DiskWork(disk, cleaner: cleaner)
     }
 
+    /// See `SegmentPool.yieldMemory`. Only for the thread that has called `fill`.
+    package func yieldMemory() -> Bool { pool?.yieldMemory() ?? false }
+
     /// See `SegmentPool.progress`; nil after the checkpoint. Only for the thread that has called `fill`.
     package var arenaProgress: (touchedBytes: Int, limitBytes: Int)? { pool?.progress }
 

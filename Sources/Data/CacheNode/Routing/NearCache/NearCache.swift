@@ -38,7 +38,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     private static var detoursMax: UInt8 { 3 }
 
     private let inPlace = InPlace()
-    let isOn: Bool
+    private(set) var isOn: Bool
     private let configuration: NearCacheConfiguration
     private let rules: ReplicationRules
     /// How long reads wait for a leader, whose node may be silent.
@@ -51,15 +51,19 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
 
     init(_ configuration: DataPlaneConfiguration) {
         (self.configuration, rules) = (configuration.near, configuration.rules)
-        isOn = configuration.near.memoryBytes > 0
+        let hasMemory = configuration.near.memoryBytes > 0
+        isOn = hasMemory && !configuration.near.awaitsMemory
         waitMilliseconds = min(50, configuration.readMilliseconds / 4)
-        leaders = Array(repeating: Leader(), count: isOn ? Self.leaderCount : 0)
-        guard isOn, let after = configuration.near.localAfterMilliseconds else { return }
+        leaders = Array(repeating: Leader(), count: hasMemory ? Self.leaderCount : 0)
+        guard hasMemory, let after = configuration.near.localAfterMilliseconds else { return }
         let isGateway = configuration.gatewayReads != nil
         let local = LocalReads(configuration.near, afterMilliseconds: after, isGateway: isGateway, rules: rules)
         store = local.values
         self.local = consume local
     }
+
+    /// See `NearCacheConfiguration.awaitsMemory`.
+    mutating func open() { isOn = configuration.memoryBytes > 0 }
 
     /// The memory that the entries take.
     var usedBytes: Int { store?.statistics.bytes ?? 0 }

@@ -10,6 +10,10 @@ package struct NearCacheConfiguration: Sendable {
     /// A key that is not held from its first read is held once it has not changed for this long. With 0, every read asks for its
     /// key; above a second, no first read does. Nil turns local reads off.
     package var localAfterMilliseconds: UInt64?
+    /// Only the keys of nodes on loopback are read locally; see `ClockTrust`.
+    package var needsLoopback = false
+    /// The memory is a part of the store's, so the near cache stays off until `DataPlane.openNearCache`.
+    package var awaitsMemory = false
     package var memory: any MemorySource = HeapMemory()
 
     package init() {}
