@@ -124,6 +124,19 @@ class Helm4ValuesTest(unittest.TestCase):
             self.assertEqual(container_of(objects)[field], container_of(plain)[field] + PLATFORM[value])
 
     @support.long
+    def test_a_host_clock_reaches_the_nodes_and_makes_only_them_privileged(self) -> None:
+        device = "/dev/ptp_kvm"
+        plain, objects = self.render({}), self.render({"hostClock": device})
+        volume = {"name": "host-clock", "hostPath": {"path": device, "type": "CharDevice"}}
+        self.assertEqual(pod_of(objects)["spec"]["volumes"], [*pod_of(plain)["spec"]["volumes"], volume])
+        mount = {"name": "host-clock", "mountPath": device, "readOnly": True}
+        self.assertIn(mount, container_of(objects)["volumeMounts"])
+        self.assertTrue(container_of(objects)["securityContext"]["privileged"])
+        self.assertNotIn("privileged", container_of(plain)["securityContext"])
+        self.assertEqual(objects["Pod/x-test"], plain["Pod/x-test"])
+        self.assert_refused({"hostClock": "/dev/sda"}, "hostClock")
+
+    @support.long
     def test_common_labels_reach_every_object_but_no_selector_or_claim(self) -> None:
         plain, objects = self.render(FEATURES), self.render({**FEATURES, "commonLabels": {"team": "web"}})
         for name, each in objects.items():

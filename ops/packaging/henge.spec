@@ -49,6 +49,7 @@ set -- remove
 /usr/lib/henge
 /usr/lib/systemd/system/*
 /usr/lib/sysusers.d/henge.conf
+/usr/lib/udev/rules.d/60-henge-host-clock.rules
 /usr/share/bash-completion/completions/henge
 /usr/share/fish/vendor_completions.d/henge.fish
 /usr/share/zsh/site-functions/_henge

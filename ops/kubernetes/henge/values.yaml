@@ -52,6 +52,10 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# The device with the clock of the machines' host, such as /dev/ptp_kvm; see docs/clocks.md. Every machine must have it.
+# Kubernetes lets only a privileged container open a device, so this makes the nodes privileged.
+hostClock: ""
+
 # Fields of the pods' security context. By default runAsUser, runAsGroup and fsGroup are 10001. A value without runAsUser
 # has none of these defaults, so {} lets OpenShift assign the ids. Elsewhere the pods need an fsGroup.
 # podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}

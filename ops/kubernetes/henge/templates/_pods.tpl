@@ -26,7 +26,11 @@ image: {{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $ima
 imagePullPolicy: {{ . }}
 {{- end }}
 securityContext:
+  {{- if .isPrivileged }}
+  privileged: true
+  {{- else }}
   allowPrivilegeEscalation: false
+  {{- end }}
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 {{- end }}

@@ -13,7 +13,7 @@
 {{- end }}
 {{- end }}
 {{- range .Values.extraVolumes }}
-{{- if or (has .name (list "data" "disk" "settings")) (hasKey $secrets .name) }}
+{{- if or (has .name (list "data" "disk" "settings" "host-clock")) (hasKey $secrets .name) }}
 {{- fail (printf "the chart uses the volume name %s itself; choose another one in extraVolumes" .name) }}
 {{- end }}
 {{- end -}}
@@ -55,7 +55,7 @@ spec:
       {{- end }}
       containers:
         - name: henge
-          {{- include "henge.containerFields" . | nindent 10 }}
+          {{- include "henge.containerFields" (dict "Values" .Values "Chart" .Chart "isPrivileged" .Values.hostClock) | nindent 10 }}
           args: [serve, --config, /etc/henge/settings/henge.toml]
           env:
             - {name: HENGE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -110,6 +110,9 @@ spec:
             {{- range $name, $_ := $secrets }}
             - {name: {{ $name }}, mountPath: /etc/henge/{{ $name }}, readOnly: true}
             {{- end }}
+            {{- with .Values.hostClock }}
+            - {name: host-clock, mountPath: {{ . }}, readOnly: true}
+            {{- end }}
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
@@ -123,6 +126,10 @@ spec:
             secretName: {{ $secret }}
             # 0440. A node refuses to start with a world-readable key.
             defaultMode: 288
+        {{- end }}
+        {{- with .Values.hostClock }}
+        - name: host-clock
+          hostPath: {path: {{ . }}, type: CharDevice}
         {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
