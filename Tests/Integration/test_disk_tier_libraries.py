@@ -8,7 +8,7 @@ import time
 import support
 from disk_tier import DiskTierTest
 from harness import disk, nodes
-from harness.gateways import Gateway
+from harness.gateways import WITHOUT_LOCAL_READS, Gateway
 from recorder import Recorder
 from support import reports
 from test_clients import FEATURES, Program, Table, build, libraries
@@ -34,7 +34,7 @@ class LibrariesTest(DiskTierTest):
     @support.long
     def test_every_library_uses_items_on_disk_directly_and_through_a_gateway(self) -> None:
         cluster = self.tiered(1, "400M", forced=True, memory="64M")
-        node, gateway = cluster.node("n1"), self.enterContext(Gateway(cluster))
+        node, gateway = cluster.node("n1"), self.enterContext(Gateway(cluster, launcher=WITHOUT_LOCAL_READS))
         statistics = self.enterContext(disk.Statistics(node.client))
         proxy = self.enterContext(DemotingProxy([node.client, gateway.client], statistics))
         build(cluster.directory)

@@ -8,7 +8,7 @@ import contextlib
 import support
 from disk_tier import DiskTierTest, Items
 from harness import cache_aside, disk, load
-from harness.gateways import Gateway
+from harness.gateways import WITHOUT_LOCAL_READS, Gateway
 from harness.memory_watch import OVERHEAD_BYTES, MemoryWatch
 from harness.nodes import Cluster, size_bytes
 from protocol_clients import PROTOCOLS
@@ -44,7 +44,7 @@ class MultiGetTest(DiskTierTest):
         """Each of 16 workers has small buffers, and a gateway's link feeds only one of them."""
         cluster = self.tiered(count, "400M", "--workers", "16", *arguments, forced=True, memory="64M")
         items = self.on_disk(cluster, 5_000, 1_000)
-        gateway = self.enterContext(Gateway(cluster))
+        gateway = self.enterContext(Gateway(cluster, launcher=WITHOUT_LOCAL_READS))
         for address, connections in ((gateway.client, 20), (gateway.client, 1), (cluster.node("n1").client, 25)):
             self.wait_all_on_disk(cluster)
             self.assert_all_hit(cluster, items, address, connections)

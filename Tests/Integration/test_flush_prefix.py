@@ -53,7 +53,7 @@ class FlushPrefixTest(Gateways):
         large = "x" * 100_000
         talk.set("page:large", large)
         self.assertEqual([talk.get("page:large") for _ in range(3)], [large] * 3)
-        self.assertGreater(gateway.metrics()["henge_near_hits_total"], 0)
+        soon("near hits", lambda: sum(map(gateway.metrics().get, ("henge_near_hits_total", "henge_local_reads_total"))))
         self.assertEqual((late.get("row:1"), other.get("user:1")), (None, None))
 
         self.flush(cluster, "--prefix", "page:", "--prefix", "row:", "--except", "page:keep:")

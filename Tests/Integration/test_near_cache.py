@@ -11,7 +11,8 @@ import pylibmc
 import support
 from documents import TOP
 from harness import ports
-from harness.nodes import http_get
+from harness.gateways import WITHOUT_LOCAL_READS, Gateway
+from harness.nodes import Cluster, http_get
 from test_gateway import Gateways, soon
 
 LARGE = "x" * 100_000
@@ -19,6 +20,10 @@ HITS = "henge_near_hits_total"
 
 
 class NearCacheTest(Gateways):
+    def gateway(self, cluster: Cluster, *arguments: object, name: str = "g1") -> Gateway:
+        """One whose reads all go to a node."""
+        return self.enterContext(Gateway(cluster, name, arguments=[*map(str, arguments)], launcher=WITHOUT_LOCAL_READS))
+
     def test_all_protocols_share_an_entry_and_see_every_change(self) -> None:
         cluster = self.cluster()
         gateway = self.gateway(cluster)

@@ -42,7 +42,7 @@ class ReadsUpgradeTest(MixedTest):
             cluster.install(name, self.old)
         self.start(*NAMES)
         with cluster.gateway(self.new) as gateway:
-            self.assert_prompt_writes(gateway, "without local reads")
+            self.assert_prompt_writes(gateway, "with the defaults")
         gateway = self.enterContext(cluster.gateway(self.new, *AT_ONCE))
         self.assert_prompt_writes(gateway, "with local reads")
         with self.verified_load(300, gateways=[gateway]) as running:

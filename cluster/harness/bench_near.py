@@ -13,7 +13,7 @@ from collections.abc import Callable
 from .bench_context import Bench
 from .bench_figures import Figure
 from .bench_servers import Henge, Pinning, pinned, run_seconds
-from .gateways import Gateway
+from .gateways import WITHOUT_LOCAL_READS, Gateway
 from .generator import Generator
 from .nodes import HOST
 from .ports import text_of
@@ -59,7 +59,8 @@ def _rounds(bench: Bench, keys: int, value_bytes: int, *options: object) -> list
         ways = [(node.addresses[0], node.pids)]
         for name, arguments in (("plain", ["--near-memory", "0"]), ("near", [])):
             places = [(HOST, number) for number in bench.numbers.take(2)]
-            gateway = Gateway(node, name, arguments=arguments, places=places, launcher=pinned(cores.server, []))
+            launcher = pinned(cores.server, [*WITHOUT_LOCAL_READS])
+            gateway = Gateway(node, name, arguments=arguments, places=places, launcher=launcher)
             ways.append((text_of(stack.enter_context(gateway).client), [gateway.pid, *node.pids]))
 
         def measure(address: str, pids: list[int], seconds: float, *more: object) -> Cost:

@@ -2,10 +2,13 @@
 // write to it changes the clocks of the running process.
 
 #define _GNU_SOURCE
+#include <errno.h>
 #include <fcntl.h>
 #include <semaphore.h>
+#include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
@@ -20,7 +23,20 @@ static const volatile struct settings {
     int64_t frozen;
     // From these readings of CLOCK_REALTIME, CLOCK_BOOTTIME and CLOCK_MONOTONIC on, they gain so many parts per million.
     int64_t slew_start[3], slew_ppm;
+    // The stand-in for /dev/ptp_kvm, the clock of a virtual machine's host.
+    int64_t host_clock;
 } *settings;
+
+enum { HOST_CLOCK_ABSENT, HOST_CLOCK_WORKS, HOST_CLOCK_FAILS };
+
+int open(const char *path, int flags, ...) {
+    va_list rest;
+    va_start(rest, flags);
+    mode_t mode = (flags & O_CREAT) || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(rest, mode_t) : 0;
+    va_end(rest);
+    if (settings && settings->host_clock != HOST_CLOCK_ABSENT && strcmp(path, "/dev/ptp_kvm") == 0) path = "/dev/null";
+    return syscall(SYS_openat, AT_FDCWD, path, flags, mode);
+}
 
 __attribute__((constructor)) static void map_settings(void) {
     const char *path = getenv("CLOCK_OFFSET_FILE");
@@ -40,6 +56,12 @@ static int64_t slew(int64_t reading, int64_t start) {
 }
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
+    // The id of a clock device is made from its descriptor.
+    if (settings && settings->host_clock != HOST_CLOCK_ABSENT && clock < 0 && (clock & 7) == 3) {
+        if (settings->host_clock == HOST_CLOCK_WORKS) return syscall(SYS_clock_gettime, CLOCK_REALTIME, time);
+        errno = EOPNOTSUPP;
+        return -1;
+    }
     int is_wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
     int is_monotonic = clock == CLOCK_MONOTONIC || clock == CLOCK_MONOTONIC_COARSE || clock == CLOCK_MONOTONIC_RAW ||
                        clock == CLOCK_BOOTTIME;

@@ -13,7 +13,7 @@ import time
 
 SOURCE = pathlib.Path(__file__).resolve().with_name("clock.c")
 # The positions of the 64-bit fields of `struct settings` in clock.c, and their number.
-_OFFSET, _FROZEN, _SLEW_START, _SLEW_PPM, _FIELDS = 0, 1, 2, 5, 6
+_OFFSET, _FROZEN, _SLEW_START, _SLEW_PPM, _HOST_CLOCK, _FIELDS = 0, 1, 2, 5, 6, 7
 
 
 def build(directory: pathlib.Path, source: pathlib.Path = SOURCE) -> pathlib.Path:
@@ -44,6 +44,15 @@ class Clock:
         """Hides so many seconds from the monotonic clocks. The process must have been paused for at least that long."""
         self._frozen += seconds
         self._write(_FROZEN, int(self._frozen * 1e9))
+
+    def stop(self, seconds: float) -> None:
+        """Like `freeze`, for the wall clock too."""
+        self.freeze(seconds)
+        self.offset -= seconds
+
+    def set_host_clock(self, *, works: bool) -> None:
+        """Provides a stand-in for the host's clock, which keeps the real time. A process looks for it at its start."""
+        self._write(_HOST_CLOCK, 1 if works else 2)
 
     def slew(self, rate: float) -> None:
         """From now on the clocks gain `rate` seconds a second, as under NTP; CLOCK_MONOTONIC_RAW does not. Call it once."""

@@ -10,8 +10,11 @@ import time
 from collections.abc import Sequence
 
 from . import ports
-from .nodes import HOST, Cluster, ClusterError, http_get, poll
+from .nodes import HOST, Cluster, ClusterError, clock_arguments, http_get, poll
 from .ports import text_of
+
+# A launcher. No flag turns local reads off.
+WITHOUT_LOCAL_READS = ("env", "HENGE_CLIENT_LOCAL_READS=false")
 
 
 def add_key(henge: str, gateways_file: pathlib.Path, name: str, *options: str) -> pathlib.Path:
@@ -47,9 +50,11 @@ class Gateway:
         self.socket = cluster.directory / f"{name}.sock"
         self.data = cluster.directory / f"{name}.state"
         self.process: subprocess.Popen[bytes] | None = None
+        if seeds == "":
+            seeds = ",".join(node.cluster_address for node in cluster.nodes)
         self._command = [
             *("setpriv", "--pdeathsig", "KILL", *launcher, cluster.henge, "gateway", "--name", name),
-            *(() if seeds is None else ("--seeds", seeds or ",".join(node.cluster_address for node in cluster.nodes))),
+            *(() if seeds is None else ("--seeds", seeds, *clock_arguments(cluster.henge, seeds, arguments))),
             *("--listen", text_of(self.client), "--admin", text_of(self.admin), "--admin-socket", str(self.socket)),
             *(() if self.admin[0].startswith("127.") else ("--admin-insecure",)),
             *arguments,

@@ -8,6 +8,7 @@ started it is gone, whatever that thread died of.
 from __future__ import annotations
 
 import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -20,6 +21,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Sequence
 from typing import Any, Callable
 
 from . import ports
@@ -123,6 +125,17 @@ def is_stopped(pid: int) -> bool:
     return all((thread / "stat").read_text().rpartition(")")[2].split()[0] in "TtZX" for thread in threads)
 
 
+@functools.cache
+def _has_clock_setting(henge: str) -> bool:
+    return "--clock" in subprocess.run([henge, "serve", "--help"], capture_output=True, text=True).stdout
+
+
+def clock_arguments(henge: str, peer: str, given: Sequence[str]) -> tuple[str, ...]:
+    """`--clock trusted` for a process whose peers are not on loopback, so that it behaves alike on every machine."""
+    is_needed = not peer.startswith(("127.", "localhost")) and "--clock" not in given
+    return ("--clock", "trusted") if is_needed and _has_clock_setting(henge) else ()
+
+
 class Cluster:
     """`count` nodes n1, n2, … A context: leaving it ends every process and removes what it made."""
 
@@ -194,6 +207,7 @@ class Cluster:
             *(() if node.admin[0].startswith("127.") else ("--admin-insecure",)),
             *self._common,
             *node.arguments,
+            *clock_arguments(self.henge, node.cluster[0], (*self._common, *node.arguments)),
             *(("--insecure",) if self._needs_insecure(node) else ()),
             *(("--seeds", node.seeds) if node.seeds else ()),
         ]
