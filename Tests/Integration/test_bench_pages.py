@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import pathlib
 import unittest
 
 import support
-from harness import bench_pages, memcached, page_loads
+from harness import bench_crawls, bench_pages, memcached, page_loads, page_systems
 from harness.bench_cases import PAGES
 from harness.clients import Pymemcache
 from harness.nodes import ClusterError
@@ -21,6 +22,21 @@ class PageLoadsTest(unittest.TestCase):
         for load, system in bench_pages.GOALS:
             self.assertIn(load, page_loads.LOADS)
             self.assertIn(system, SETUPS)
+        for application, system, _ in bench_crawls.GOALS:
+            self.assertIn(f"crawl-{application}", PAGES)
+            self.assertIn(system, SETUPS)
+
+    def test_a_system_is_compared_with_its_earlier_build_and_with_local_reads_off(self) -> None:
+        chosen = page_systems.choices(["gateway", "gateway-off"], "/new/henge", pathlib.Path("/old"))
+        self.assertEqual([choice.henge for choice in chosen], ["/new/henge", "/old/henge"] * 2)
+        self.assertEqual(
+            page_systems.pairs([choice.name for choice in chosen]),
+            [
+                ("gateway", "gateway before", None),
+                ("gateway-off", "gateway-off before", None),
+                ("gateway", "gateway-off", page_systems.OVERHEAD_GOAL),
+            ],
+        )
 
     def test_a_value_of_any_size_differs_from_its_previous_version(self) -> None:
         for size in (1, 2, 3, 300):

@@ -6,6 +6,7 @@ turns within a round (A B A B), and what is stated is the median of the ratios o
 greatest.
 
 With --before, the second side of every case is the Henge of an earlier build, under the same load as the first.
+The crawls and `pages` keep their pool, and run each system with both builds.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from .bench_context import CONNECTIONS, Bench, spread
 from .bench_servers import HengeWithLocalReads, Pinning, Ports, Server, has_memcached, key_spaces
 from .nodes import ClusterError, size_bytes
 from .page_loads import LOADS
-from .page_systems import GATEWAYS, ROUND_TRIP_MS, SETUPS
+from .page_systems import GATEWAYS, NODES, ROUND_TRIP_MS, SETUPS
 
 SECONDS, ROUNDS = 2.0, 5
 # How long a side has its turn within a round, about. Longer ones let the machine change between the two; shorter ones
@@ -51,12 +52,12 @@ QUICK_SECONDS, QUICK_ROUNDS = 0.7, 3
 REFILL_KEYS = 100_000_000
 MEMORY, SMOKE_MEMORY = "200M", "32M"
 # What a smoke run tries with `--before`, too.
-SMOKE_BEFORE = ("get-1", "memory", "hit-ratio")
+SMOKE_BEFORE = ("get-1", "memory", "hit-ratio", "crawl-mediawiki")
 # Each overload or disk case takes seconds at any size, so a smoke run has only these unless --case names others.
 SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
 # These start clusters of their own, and most of their code also runs in another case of a smoke run.
 NOT_IN_SMOKE = ("crawl-wordpress", "pages", "verb-trips")
-GATEWAYS_MAX = 100
+GATEWAYS_MAX, NODES_MAX = 100, 30
 
 
 # MARK: processor time
@@ -256,6 +257,8 @@ def parse() -> argparse.Namespace:
         pages.add_argument(flag, action="append", choices=choices, metavar="NAME", help=text)
     text = "application hosts of a crawl, each with its own gateway (%(default)d)"
     pages.add_argument("--gateways", type=int, default=GATEWAYS, metavar="N", help=text)
+    text = "nodes of each cluster, and servers of the pool (%(default)d)"
+    pages.add_argument("--nodes", type=int, default=NODES, metavar="N", help=text)
     verbs = parser.add_argument_group(f"the cases {', '.join(VERBS)}")
     verbs.add_argument("--seed", type=int, default=random.randrange(1_000_000), help="determines the sizes (random)")
     text = "only the loads whose names match, such as 'meta/*' or '*/pipelined'; may be given again"
@@ -265,6 +268,8 @@ def parse() -> argparse.Namespace:
         parser.error("--round-trip is from 0 to 20")
     if not 1 <= options.gateways <= GATEWAYS_MAX:
         parser.error(f"--gateways is from 1 to {GATEWAYS_MAX}")
+    if not 2 <= options.nodes <= NODES_MAX:
+        parser.error(f"--nodes is from 2 to {NODES_MAX}")
     options.memory = options.memory or (SMOKE_MEMORY if options.smoke else MEMORY)
     try:
         if size_bytes(options.memory) < size_bytes(SMOKE_MEMORY):
@@ -306,6 +311,7 @@ def run(options: argparse.Namespace) -> int:
         page_systems=list(dict.fromkeys(options.system or ())),
         page_loads=list(dict.fromkeys(options.load or LOADS)),
         gateways=options.gateways,
+        nodes=options.nodes,
         seed=options.seed,
         verbs=options.verb,
     )

@@ -79,6 +79,8 @@ BEFORE = 1.02
 
 META = Side("henge", wire="meta")
 ASIDE, ASIDE_3 = Side("henge-aside"), Side("henge-3-r1-aside")
+WITH_AND_WITHOUT = Side("henge-3-r1-local"), Side("henge-3-r1-off")
+GATEWAY_WITH_AND_WITHOUT = Side("gateway-3-r1"), Side("gateway-3-r1-off")
 
 CASES = [
     Case("get-1", goal=at_most(0.90)),
@@ -127,6 +129,10 @@ CASES = [
     Case("gateway-3-r0-16", Side("gateway-3-r0"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
     Case("gateway-3-r1", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.75)),
     Case("gateway-3-r1-16", Side("gateway-3-r1"), Side("nutcracker"), get_share=0.9, depth=16, goal=at_most(0.35)),
+    Case("local-mixed", *WITH_AND_WITHOUT, get_share=0.9, goal=at_most(1.05)),
+    Case("local-zipf", *WITH_AND_WITHOUT, get_share=0.9, zipf=1.0, goal=at_most(1.05)),
+    Case("local-gw-mixed", *GATEWAY_WITH_AND_WITHOUT, get_share=0.9, goal=at_most(1.05)),
+    Case("local-gw-zipf", *GATEWAY_WITH_AND_WITHOUT, get_share=0.9, zipf=1.0, goal=at_most(1.05)),
     Case("aside-get-1", ASIDE, HENGE, goal=at_most(1.02)),
     Case("aside-get-16", ASIDE, HENGE, depth=16, goal=at_most(1.02)),
     Case("aside-refill-1", ASIDE, HENGE, refills=True, goal=at_most(1.15)),
@@ -165,9 +171,9 @@ DISK = {
 
 # Sequential requests over a delayed network, each case by a function of `bench_pages`.
 PAGES = {
-    "crawl-wordpress": "page time and CPU time in a crawl of WordPress; beside three memcacheds",
-    "crawl-mediawiki": "page time and CPU time in a crawl of MediaWiki; beside three memcacheds",
-    "pages": "the cache time of generated pages that local reads cannot help; beside three memcacheds",
+    "crawl-wordpress": "page time and CPU time in a crawl of WordPress; beside a memcached pool",
+    "crawl-mediawiki": "page time and CPU time in a crawl of MediaWiki; beside a memcached pool",
+    "pages": "the cache time of generated pages that local reads cannot help; beside a memcached pool",
     "paused-gateway": "the longest write to a key that a paused gateway holds for local reads",
 }
 
@@ -181,6 +187,7 @@ VERBS = {
 GROUPS = {
     "crawls": ["crawl-wordpress", "crawl-mediawiki"],
     "verbs": [*VERBS],
+    "local": ["local-mixed", "local-zipf", "local-gw-mixed", "local-gw-zipf"],
     "disk": ["disk-get-1", *DISK],
     "pool": ["pool-mixed", "pool-set", "pool-get-64k", "pool-zipf", "pool-zipf-local"],
 }
@@ -246,6 +253,10 @@ DESCRIPTIONS = {
     "gateway-3-r0-16": "the same, 16 in flight",
     "gateway-3-r1": "a gateway and three nodes with one replica; beside nutcracker and three memcacheds",
     "gateway-3-r1-16": "the same, 16 in flight",
+    "local-mixed": "three nodes with one replica and local reads, 9 gets to 1 set; beside the same with them off",
+    "local-zipf": "the same with keys drawn with Zipf 1.0",
+    "local-gw-mixed": "a gateway and three nodes with one replica, 9 gets to 1 set; beside a gateway with local reads off",
+    "local-gw-zipf": "the same with keys drawn with Zipf 1.0",
     "aside-get-1": "hits with cache-aside, one in flight; beside a node without it",
     "aside-get-16": "the same, 16 in flight",
     "aside-refill-1": "misses and their refills with cache-aside, one in flight; beside a node without it",

@@ -42,6 +42,7 @@ class Bench:
     page_systems: list[str]
     page_loads: list[str]
     gateways: int
+    nodes: int
     # The cases in `bench_cases.VERBS`. `verbs` has patterns for the names of their loads, or is empty for all.
     seed: int
     verbs: list[str]

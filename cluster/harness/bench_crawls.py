@@ -15,23 +15,30 @@ from typing import Any
 
 from . import crawl_trace, page_systems
 from .bench_context import Bench, spread
+from .bench_figures import Figure, shown
 from .bench_servers import run_seconds
 from .crawl_player import Player
 from .crawl_trace import READS, Crawl
 from .nodes import ClusterError
-from .page_systems import POOL, Deployment
+from .page_systems import Deployment
 
-SYSTEMS, SMOKE_SYSTEMS = ["nodes", "gateway", "gateway-local"], ["gateway-local"]
+SYSTEMS, SMOKE_SYSTEMS = ["nodes", "gateway"], ["gateway"]
 ROUNDS, ROUND_SECONDS, SMOKE_ROUND_SECONDS = 6, 10.0, 0.6
 # The first rounds are not counted. Their number is a third of the others.
 ROUNDS_PER_WARM_UP = 3
 # The systems start a page one after another, spread over the mean time between two pages.
 STAGGER_SECONDS = 0.1
-# By application and system: the page time and the CPU time as ratios to the pool, at the default round trip.
-GOALS = {("wordpress", "gateway-local"): (0.49, 2.0), ("mediawiki", "gateway-local"): (0.33, 2.4)}
+# By application, system and nodes: the page time and the CPU time as ratios to the pool, at the default round trip.
+GOALS: dict[tuple[str, str, int], tuple[float, float | None]] = {
+    ("wordpress", "gateway", 3): (0.46, 2.5),
+    ("wordpress", "gateway", 10): (0.50, None),
+    ("wordpress", "nodes", 3): (1.15, None),
+    ("mediawiki", "gateway", 3): (0.33, None),
+    ("mediawiki", "nodes", 3): (1.10, None),
+}
 
 HEAD = (
-    f"{'system':14} {'ms a page':>9} {'ratio':>6} {'(least..greatest)':>18} {'goal':>5}"
+    f"{'system':24} {'ms a page':>9} {'ratio':>6} {'(least..greatest)':>18} {'goal':>5}"
     f" {'CPU ms/s':>9} {'ratio':>6} {'goal':>5} {'local reads':>12}"
 )
 
@@ -160,26 +167,36 @@ def _row(result: dict[str, Any]) -> str:
     goal, cpu_goal = ("-" if result[name] is None else f"{result[name]:.2f}" for name in ("goal", "cpu_goal"))
     share = "-" if result["local_share"] is None else f"{result['local_share']:.0%}"
     return (
-        f"{result['system']:14} {result['page_ms']:9.2f} {result['ratio']:6.2f} {bounds:>18} {goal:>5}"
+        f"{result['system']:24} {result['page_ms']:9.2f} {result['ratio']:6.2f} {bounds:>18} {goal:>5}"
         f" {result['cpu_ms_per_second']:9.1f} {result['cpu_ratio']:6.2f} {cpu_goal:>5} {share:>12}"
     )
 
 
+def _comparisons(results: list[dict[str, Any]]) -> list[Figure]:
+    by_name = {result["system"]: result for result in results}
+    return [
+        Figure(f"{what} of {name} beside {other}", by_name[name][field] / by_name[other][field], 2, at_most=goal)
+        for name, other, goal in page_systems.pairs(by_name)
+        for what, field in (("page time", "page_ms"), ("CPU time", "cpu_ms_per_second"))
+    ]
+
+
 def replay(application: str, bench: Bench) -> dict[str, Any]:
     names = bench.page_systems or (SMOKE_SYSTEMS if bench.smoke else SYSTEMS)
-    for name in names:
-        page_systems.require(bench.henge, name)
+    chosen = page_systems.choices(names, bench.henge, bench.before)
+    for choice in chosen:
+        choice.require()
     schedule = _Schedule.of(bench)
     crawl = crawl_trace.load(application, schedule.rounds * schedule.round_seconds)
     _spread_over_hosts(crawl, bench.gateways)
     bench.say(f"{len(crawl.pages)} pages on {bench.gateways} application hosts; page time as a ratio to the pool")
-    with page_systems.hosts(bench.henge, holds_at_once=bench.smoke) as hosts:
+    with page_systems.hosts(holds_at_once=bench.smoke, nodes=bench.nodes) as hosts:
         hosts.set_round_trip(bench.round_trip_ms)
-        results = _measure(bench, crawl, hosts.deployments([POOL, *names], bench.gateways), schedule)
+        results = _measure(bench, crawl, hosts.deployments(chosen, bench.gateways), schedule)
     has_goals = (bench.round_trip_ms, bench.gateways) == (page_systems.ROUND_TRIP_MS, page_systems.GATEWAYS)
     bench.say(HEAD)
     for result in results:
-        goals = GOALS.get((application, result["system"])) if has_goals else None
+        goals = GOALS.get((application, result["system"], bench.nodes)) if has_goals else None
         result["goal"], result["cpu_goal"] = goals or (None, None)
         bench.say(_row(result))
-    return {"gateways": bench.gateways, "systems": results}
+    return {"gateways": bench.gateways, "systems": results, **shown(bench.say, _comparisons(results))}

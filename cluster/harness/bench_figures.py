@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Callable
 from typing import Any
 
 
@@ -31,3 +32,10 @@ class Figure:
     def json(self) -> dict[str, Any]:
         bounds = {"at_most": self.at_most, "at_least": self.at_least}
         return {"name": self.name, "value": self.value, **bounds, "missed": self.is_missed}
+
+
+def shown(say: Callable[[str], None], figures: list[Figure]) -> dict[str, Any]:
+    """Prints the figures, and returns them as a part of a case's result."""
+    for figure in figures:
+        say(figure.line())
+    return {"figures": [figure.json() for figure in figures]}

@@ -1,4 +1,7 @@
-"""The cases of `cluster/bench` for large values through a gateway, with and without its near cache."""
+"""The cases of `cluster/bench` for large values through a gateway, with and without its near cache.
+
+Local reads are off, so that every read asks the node.
+"""
 
 from __future__ import annotations
 

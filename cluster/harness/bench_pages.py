@@ -13,11 +13,12 @@ from typing import Any
 from . import bench_crawls, page_loads, page_systems
 from .bench_cases import PAGES, Skipped
 from .bench_context import Bench, spread
-from .bench_figures import Figure
+from .bench_figures import Figure, shown
 from .nodes import is_stopped, poll
 from .page_loads import LOADS, Load, Set
-from .page_systems import ROUND_TRIP_MS, SETUPS, System
+from .page_systems import CLOCK_NOTE, ROUND_TRIP_MS, Choice, System
 
+SYSTEMS = ["nodes", "nodes-off", "gateway", "gateway-off"]
 PAGES_PER_ROUND = 3
 PAGE_GETS, SMOKE_PAGE_GETS = 100, 10
 # A key is held from its third read, if that comes at least a second after the first.
@@ -25,13 +26,13 @@ WARM_UP_READS, WARM_UP_PAUSE_SECONDS = 4, 0.4
 OVERWRITTEN_KEYS = 50
 # By load and system, as ratios to the pool at ROUND_TRIP_MS.
 GOALS = {("sets", "gateway"): 1.8}
-# What local reads may cost a gateway on the loads that they cannot help.
-OVERHEAD_GOALS = {"cold": 1.03, "session": 1.03}
+# This load times only its sets, and leaves out what its local reads save.
+PARTLY_TIMED = "update"
 HELD_KEYS = page_loads.keys("held", 20)
 LONGEST_WRITE_MS = 60
 
 HEAD = (
-    f"{'load':10} {'system':14} {'ms':>7} {'ratio':>6} {'(least..greatest)':>18} {'steady':>6} {'goal':>5}"
+    f"{'load':10} {'system':24} {'ms':>7} {'ratio':>6} {'(least..greatest)':>18} {'steady':>6} {'goal':>5}"
     f" {'local reads':>12}"
 )
 # The seconds of each request of each page.
@@ -79,7 +80,7 @@ def _row(result: dict[str, Any]) -> str:
     bounds = f"({ratio['least']:.2f}..{ratio['greatest']:.2f})"
     goal = "-" if result["goal"] is None else f"{result['goal']:.2f}"
     return (
-        f"{result['load']:10} {result['system']:14} {result['page_ms']['median']:7.2f} {ratio['median']:6.2f}"
+        f"{result['load']:10} {result['system']:24} {result['page_ms']['median']:7.2f} {ratio['median']:6.2f}"
         f" {bounds:>18} {result['steady_ratio']:6.2f} {goal:>5} {'-' if share is None else f'{share:.0%}':>12}"
     )
 
@@ -110,34 +111,35 @@ def _compare(bench: Bench, systems: list[System], name: str) -> tuple[list[dict[
             }
         )
     figures = []
-    if name in OVERHEAD_GOALS and {"gateway", "gateway-local"} <= times.keys():
-        overhead = _ratios(times["gateway-local"], times["gateway"])["median"]
-        figures.append(Figure(f"{name}: gateway-local beside gateway", overhead, 2, at_most=OVERHEAD_GOALS[name]))
+    for own_name, other, goal in page_systems.pairs(times):
+        ratio = _ratios(times[own_name], times[other])["median"]
+        at_most = None if name == PARTLY_TIMED else goal
+        figures.append(Figure(f"{name}: {own_name} beside {other}", ratio, 2, at_most=at_most))
     return results, figures
 
 
 def page_times(bench: Bench) -> dict[str, Any]:
-    names, skipped = [], []
-    for name in bench.page_systems or SETUPS:
+    chosen, skipped = [], []
+    for choice in page_systems.choices(bench.page_systems or SYSTEMS, bench.henge, bench.before):
         try:
-            page_systems.require(bench.henge, name)
-            names.append(name)
+            choice.require()
+            chosen.append(choice)
         except Skipped as why:
-            skipped.append({"system": name, "why": str(why)})
-            bench.say(f"{name} skipped: {why}")
-    if not names:
+            skipped.append({"system": choice.name, "why": str(why)})
+            bench.say(f"{choice.name} skipped: {why}")
+    if not chosen:
         raise Skipped("this build can run none of the chosen systems")
     results, figures = [], []
-    with page_systems.hosts(bench.henge, holds_at_once=bench.smoke) as hosts:
+    with page_systems.hosts(holds_at_once=bench.smoke, nodes=bench.nodes) as hosts:
         hosts.set_round_trip(bench.round_trip_ms)
-        systems = [hosts.pool(), *hosts.systems(names)]
+        systems = [hosts.pool(), *hosts.systems(chosen)]
         bench.say(HEAD)
         for name in bench.page_loads:
             rows, overheads = _compare(bench, systems, name)
             bench.say("\n".join(map(_row, rows)))
             results += rows
             figures += overheads
-    return {"pages": results, "skipped_systems": skipped, **_shown(bench, figures)}
+    return {"pages": results, "skipped_systems": skipped, **shown(bench.say, figures)}
 
 
 def _longest_write(system: System) -> float:
@@ -168,28 +170,24 @@ def _longest_write(system: System) -> float:
 
 
 def paused_gateway(bench: Bench) -> dict[str, Any]:
-    page_systems.require(bench.henge, "gateway-local")
-    with page_systems.hosts(bench.henge, holds_at_once=True) as hosts:
+    bench.refuse_before()
+    choice = Choice("gateway-local", bench.henge)
+    choice.require()
+    with page_systems.hosts(holds_at_once=True, nodes=bench.nodes) as hosts:
         hosts.set_round_trip(bench.round_trip_ms)
         # Nodes suspend a gateway that has let a write wait, so each round needs a new one.
-        rounds = [_longest_write(*hosts.systems(["gateway-local"])) for _ in range(bench.rounds)]
+        rounds = [_longest_write(*hosts.systems([choice])) for _ in range(bench.rounds)]
     figures = [
         Figure("longest write to a held key, ms", max(rounds), 1, at_most=LONGEST_WRITE_MS),
         Figure("  in the round where it was shortest, ms", min(rounds), 1),
     ]
-    return {"longest_write_ms": spread(rounds), **_shown(bench, figures)}
-
-
-def _shown(bench: Bench, figures: list[Figure]) -> dict[str, Any]:
-    for figure in figures:
-        bench.say(figure.line())
-    return {"figures": [figure.json() for figure in figures]}
+    return {"longest_write_ms": spread(rounds), **shown(bench.say, figures)}
 
 
 def _report(name: str, case: Callable[[Bench], dict[str, Any]], bench: Bench) -> dict[str, Any]:
-    bench.refuse_before()
-    bench.say(f"\n{name} ({bench.round_trip_ms:g} ms added to a round trip): {PAGES[name]}")
-    return {"round_trip_ms": bench.round_trip_ms, **case(bench)}
+    bench.say(f"\n{name} ({bench.nodes} nodes, {bench.round_trip_ms:g} ms added to a round trip): {PAGES[name]}")
+    bench.say(CLOCK_NOTE)
+    return {"round_trip_ms": bench.round_trip_ms, "nodes": bench.nodes, "clock": CLOCK_NOTE, **case(bench)}
 
 
 _CASES: dict[str, Callable[[Bench], dict[str, Any]]] = {

@@ -27,6 +27,8 @@ CONNECTIONS_MAX = 4096
 # All keys of the generator start with it.
 CACHE_ASIDE_PREFIX = "k0000"
 LOCAL_READS, LOCAL_READS_METRIC = "--local-reads", "henge_local_reads_total"
+# Precedes a command. Every build with local reads takes this variable, whatever its default.
+NO_LOCAL_READS = ("env", "HENGE_CLIENT_LOCAL_READS=false")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -252,6 +254,18 @@ class HengeWithLocalReads(Henge):
         return local_reads(map(self.metrics, self.clients())) / max(1, reads)
 
 
+class HengeWithoutLocalReads(Henge):
+    """Three nodes with one replica that have local reads off."""
+
+    name = "henge without local reads"
+
+    def __init__(self, program: str, numbers: Ports):
+        super().__init__(program, numbers, count=3, replicas=1)
+
+    def command(self, node: Node) -> list[str]:
+        return [*NO_LOCAL_READS, *super().command(node)]
+
+
 def local_reads(metrics: Iterable[dict[str, float]]) -> float:
     """The sum of the local reads in the metrics of nodes or gateways."""
     try:
@@ -278,12 +292,14 @@ class HengeByGateway(Henge):
 
     name = "gateway+3 henge"
 
-    def __init__(self, program: str, numbers: Ports, *, replicas: int):
+    def __init__(self, program: str, numbers: Ports, *, replicas: int, allows_local_reads: bool = True):
         if not takes(program, "--gateways-file"):
             raise Skipped(f"{program} has no gateway")
         super().__init__(program, numbers, count=3, replicas=replicas)
         places = [(HOST, number) for number in numbers.take(2)]
-        self.gateway = Gateway(self, places=places, launcher=pinned(self._cores, []))
+        launcher = pinned(self._cores, [] if allows_local_reads else [*NO_LOCAL_READS])
+        self.gateway = Gateway(self, places=places, launcher=launcher)
+        self.name += "" if allows_local_reads else " without local reads"
 
     def __enter__(self) -> HengeByGateway:
         super().__enter__()
@@ -536,9 +552,11 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
         program, numbers, count=3, replicas=1, arguments=("--reads", "nearest")
     ),
     "henge-3-r1-local": HengeWithLocalReads,
+    "henge-3-r1-off": HengeWithoutLocalReads,
     "henge-3-r1-sealed": lambda program, numbers: Henge(program, numbers, count=3, replicas=1, sealed=True),
     "gateway-3-r0": lambda program, numbers: HengeByGateway(program, numbers, replicas=0),
     "gateway-3-r1": lambda program, numbers: HengeByGateway(program, numbers, replicas=1),
+    "gateway-3-r1-off": lambda program, numbers: HengeByGateway(program, numbers, replicas=1, allows_local_reads=False),
     "henge-tls": lambda program, numbers: HengeByTLS(program, numbers),
     "henge-unix": lambda program, numbers: HengeBySocket(program, numbers),
     "henge-tenant": lambda program, numbers: HengeWithTenant(program, numbers),

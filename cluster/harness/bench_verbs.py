@@ -169,10 +169,12 @@ def round_trips(bench: Bench) -> dict[str, Any]:
     if not pipelines:
         raise Skipped("--verb matches no pipeline")
     results = []
-    with page_systems.hosts(bench.henge, holds_at_once=False) as hosts:
-        (system,) = hosts.deployments(["gateway"], 1)
+    with page_systems.hosts(holds_at_once=False) as hosts:
+        (system,) = hosts.systems([page_systems.Choice("gateway", bench.henge)])
+        assert system.gateway
         hosts.set_round_trip(ROUND_TRIP_MS, only_of_application=True)
-        with contextlib.closing(VerbClient(system.hosts[0])) as client:
+        with contextlib.closing(VerbClient([system.gateway.client])) as client:
+            bench.say(page_systems.CLOCK_NOTE)
             bench.say(f"{'load':29} {'requests':>8} {'round trips':>11} {'greatest':>8}")
             for load in pipelines:
                 with _named(load, system.name):

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from .crawl_model import Model, Tokens
 from .crawl_trace import READS, Crawl, Page, Request
 from .nodes import ClusterError
-from .page_client import ANSWER_SECONDS, Address, batches, receive_some
+from .page_client import ANSWER_SECONDS, Place, batches, receive_some
 
 
 @dataclasses.dataclass(frozen=True)
@@ -28,23 +28,25 @@ class PageTime:
 class _Client:
     """Spreads keys by their CRC, and connects to a server when it first needs it."""
 
-    def __init__(self, servers: Sequence[Address]):
+    def __init__(self, servers: Sequence[Place]):
         self._servers = servers
-        self._connections: dict[Address, socket.socket] = {}
+        self._connections: dict[Place, socket.socket] = {}
 
     def close(self) -> None:
         for connection in self._connections.values():
             connection.close()
 
-    def server_of(self, key: str) -> Address:
+    def server_of(self, key: str) -> Place:
         return self._servers[zlib.crc32(key.encode()) % len(self._servers)]
 
-    def exchange(self, commands: dict[Address, bytes], ending: bytes, count: int = 1) -> tuple[list[bytes], float]:
+    def exchange(self, commands: dict[Place, bytes], ending: bytes, count: int = 1) -> tuple[list[bytes], float]:
         """Sends all commands, and returns the replies and the seconds. A reply has `ending` `count` times."""
         new = [server for server in commands if server not in self._connections]
         for server in new:
-            connection = self._connections[server] = socket.socket()
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connection = socket.socket(socket.AF_UNIX if isinstance(server, str) else socket.AF_INET)
+            self._connections[server] = connection
+            if connection.family == socket.AF_INET:
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             connection.settimeout(ANSWER_SECONDS)
         began, replies = time.perf_counter(), []
         for server, command in commands.items():
@@ -62,7 +64,7 @@ class _Client:
 class Player:
     """`hosts` has the servers that each application host uses. An unexpected reply raises ClusterError."""
 
-    def __init__(self, crawl: Crawl, hosts: Sequence[Sequence[Address]]):
+    def __init__(self, crawl: Crawl, hosts: Sequence[Sequence[Place]]):
         self._crawl, self._hosts, self._model = crawl, hosts, Model(crawl.counters())
         # The clients with persistent connections, by host and number.
         self._persistent: dict[tuple[int, int], _Client] = {}

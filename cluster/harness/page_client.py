@@ -19,6 +19,8 @@ from .nodes import ClusterError
 from .page_loads import Get, Request, Set
 
 Address = tuple[str, int]
+# A string is the path of a unix socket.
+Place = Address | str
 T = TypeVar("T")
 
 ANSWER_SECONDS = 10.0
