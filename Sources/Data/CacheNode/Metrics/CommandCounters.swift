@@ -65,6 +65,9 @@ package struct RoutingCounters: Counts, Hashable {
     /// Reads that a gateway answered without a node, and reads of its granted keys that it forwarded for lack of a lease.
     package var localReads: UInt64 = 0
     package var unleasedReads: UInt64 = 0
+    /// Keys that were asked for before their read, and those of them that were then read locally.
+    package var fetchesAhead: UInt64 = 0
+    package var usedFetchesAhead: UInt64 = 0
     /// Of `gatewayHits` and `gatewayMisses`, those that gateways answered by themselves and reported.
     package var gatewayLocalReads: UInt64 = 0
     /// Responses to gateways' writes that this node sent as their replica, and those that it left out.

@@ -300,7 +300,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let attempt = requests.renumber(id)
         // A write must end its key's grant in any case.
         if near.isOn, !request.pointee.isRead || mayHoldKeys(of: request.pointee.slice, turn.context) {
-            near.local?.willSend(request, as: attempt, to: peer, routes, &turn)
+            near.local?.willSend(request, as: attempt, to: peer, routes, &counters, &turn)
         }
         ReadOrder.noteAttempt(of: request, at: peer)
         forwarder.send(request, as: attempt, to: peer, routes, &turn)

@@ -51,6 +51,10 @@ enum GatewayMetrics {
             "Reads that were answered from the near cache without a round trip.",
         .counter("henge_local_reads_unleased_total", \.unleasedReads):
             "Reads of granted keys that went to a node for lack of a lease.",
+        .counter("henge_local_fetches_ahead_total", \.fetchesAhead):
+            "Keys that were asked for because they usually follow a key that was read.",
+        .counter("henge_local_fetches_ahead_used_total", \.usedFetchesAhead):
+            "Keys that were fetched ahead, and then read locally.",
     ]
 
     private static let nearMemory: MetricTable<(bytes: Int, limitBytes: Int)> = [

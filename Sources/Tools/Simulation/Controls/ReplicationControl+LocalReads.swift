@@ -26,6 +26,7 @@ extension ReplicationControl {
             in: PauseRace.schedule(.untrusted, [(.replica, 300), (.gateway, 80)])
         ),
         .init("writesRevokeGrants", \.writesRevokeGrants, breaks: .nothingStale, in: .write),
+        .init("writesRevokeFetchesAhead", \.writesRevokeGrants, breaks: .nothingStale, in: .fetchedAhead),
         .init("writesAwaitHolders", \.writesAwaitHolders, breaks: .nothingStale, in: .cutOff),
         .init("confirmationsEndWaits", \.confirmationsEndWaits, breaks: .promptWrites, in: .write),
         .init("localReadsNeedLease", \.localReadsNeedLease, breaks: .nothingStale, in: .cutOff),

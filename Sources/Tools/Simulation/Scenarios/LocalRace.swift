@@ -32,6 +32,8 @@ package enum LocalRace: String, CaseIterable, Sendable {
     case asideDelete
     /// The other gateway reads keys for the first time, or one that is written after each read.
     case firstRead, session
+    /// That gateway has fetched keys ahead, of which one is read and another is written.
+    case fetchedAhead
     /// A delete of another worker of the gateway fails under a lease.
     case keptDelete
     /// One write, or many, wait for a whole lease.
@@ -83,6 +85,7 @@ struct LocalRaceScript {
         case .ownWrite: keepOwnWrites()
         case .ownAppend, .lateGrant, .pipelinedWrites, .keptWrite, .sharedWrite: writeAtHolder(race)
         case .firstRead: holdFirstReads()
+        case .fetchedAhead: fetchAhead()
         case .session: alternateReadsAndWrites()
         case .secondWrite: writeDuringOwnWrite()
         case .slowHolder, .longWaits: delayWrites(race)
@@ -307,6 +310,35 @@ struct LocalRaceScript {
         holdCautiously(other)
         if readLocally("mg \(key) v", at: cautious) == nil {
             world.fail(.quality(.wait), "NEEDLESS WAIT: the grant of a key in use has ended after a minute")
+        }
+    }
+
+    private func fetchAhead() {
+        let ids = keys[2..<10].map { $0.dropFirst("local".count) }
+        for id in ids { send("ms local\(id) 3\r\nold", at: 0).finish() }
+        /// Returns the key that follows, whose primary is n2.
+        func readLeader(_ index: Int) -> String {
+            holdCautiously(other)
+            readLocally("mg post:\(ids[index]) v", at: cautious)
+            world.run(milliseconds: 5)
+            return "local\(ids[index])"
+        }
+        // The first read of each node only gets a lease.
+        for number in 0..<20 { readLocally("mg lease\(number) v", at: cautious) }
+        for index in 0..<6 {
+            let reply = readLocally("mg \(readLeader(index)) v", at: cautious)
+            if index >= 3, reply != Self.old {
+                world.fail(.quality(.wait), "NEEDLESS WAIT: a key that usually follows was not fetched ahead")
+            }
+        }
+        let (unread, written) = (readLeader(6), readLeader(7))
+        send("ms \(written) 3\r\nnew", at: 1).finish()
+        if TextClient(world, at: cautious).send("mg \(written) v").finish() == Self.old {
+            world.fail("STALE: a gateway has returned the old value of \(written)")
+        }
+        for (key, expected) in [("local\(ids[5])", "HD h1\r\n"), (unread, "HD h0\r\n")]
+        where send("mg \(key) h u", at: 1).finish() != expected {
+            world.fail("WRONG REPLY: the primary does not know whether \(key) was read")
         }
     }
 

@@ -46,10 +46,13 @@ struct HeldKeys: ~Copyable {
         /// Whether it was asked for with a first read, and its grant has answered no read yet.
         var isUnused = false
         var grant: Grant?
+        /// Whether it was asked for before any read, and none has come yet.
+        var isFetchedAhead = false
 
         /// Ends the grant because the key changes.
         mutating func revoke(now: Instant) {
             (grant, writeID, reads, askAt, isUnused) = (nil, 0, 0, now, false)
+            isFetchedAhead = false
         }
 
         /// Ends a grant that has run out without a change of the key.

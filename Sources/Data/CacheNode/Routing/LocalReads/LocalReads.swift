@@ -30,6 +30,7 @@ struct LocalReads: ~Copyable {
     private let valueBytesMin: UInt32
     private let rules: ReplicationRules
     private let keys: HeldKeys
+    private let patterns: KeyPatterns
     /// The near cache's. A miss has an empty entry there, by which its key is compared.
     let values: NearStore
     /// For the hot path, which counts no references.
@@ -47,11 +48,13 @@ struct LocalReads: ~Copyable {
         (self.afterMilliseconds, self.rules) = (afterMilliseconds, rules)
         valueBytesMin = UInt32(clamping: configuration.valueBytesMin)
         let keys = HeldKeys(nearBytes: configuration.memoryBytes)
+        let patterns = KeyPatterns(nearBytes: configuration.memoryBytes)
         var rest = configuration
-        rest.memoryBytes -= keys.bytes
+        rest.memoryBytes -= keys.bytes + patterns.bytes
         let values = NearStore(rest)
         (self.values, unmanaged) = (values, .passUnretained(values))
         self.keys = keys
+        self.patterns = patterns
     }
 
     func holds(_ key: UnsafeRawBufferPointer) -> Bool { keys.find(KeyHash.hash(key))?.pointee.grant != nil }
@@ -77,8 +80,7 @@ struct LocalReads: ~Copyable {
             }
             return nil
         }
-        guard entry.pointee.writeID == 0, grant.peer == peer, grant.era == leases[index].era,
-            leases[index].endMilliseconds <= grant.endMilliseconds || !rules.grantsExpire,
+        guard entry.pointee.writeID == 0, isCurrent(grant, at: peer),
             let item = unmanaged._withUnsafeGuaranteedRef({
                 $0.entry(key, validator: grant.validator, now: context.now)
             })
@@ -110,7 +112,7 @@ struct LocalReads: ~Copyable {
             return nil
         }
         guard item.value.count <= valueBytesMax else { return nil }
-        if grant.isUnreadWrite { reportFirstRead(entry, key, routes, &turn) }
+        if grant.isUnreadWrite || entry.pointee.isFetchedAhead { reportFirstRead(entry, key, routes, &counters, &turn) }
         entry.pointee.isUnused = false
         if frame.verb == .metaGet, grant.isOwnWrite, grant.expiry != 0 { return nil }
         budgets[Int(entry.pointee.budget)].noteRead(after: entry.pointee.reads)
@@ -129,6 +131,13 @@ struct LocalReads: ~Copyable {
         var reply = ReplyView(reply: .hit(attributes))
         reply.value = item.value
         return reply
+    }
+
+    /// Whether a grant is from the key's primary, and has not run out.
+    @inline(__always)
+    private func isCurrent(_ grant: HeldKeys.Grant, at peer: PeerNumber) -> Bool {
+        grant.peer == peer && grant.era == leases[Int(peer.value)].era
+            && (leases[Int(peer.value)].endMilliseconds <= grant.endMilliseconds || !rules.grantsExpire)
     }
 
     /// Takes the response to a plain read that was forwarded.
@@ -159,14 +168,20 @@ struct LocalReads: ~Copyable {
         keys.find(hash) ?? keys.insert(key, hash: hash, token: token, now: now)
     }
 
-    /// The node has to learn that the result of a write was read, and its answer has the exact expiry.
+    /// The node has to learn that the result of a write, or a key that was fetched ahead, was read. Its answer has the exact
+    /// expiry.
     @inline(never)
     private mutating func reportFirstRead(
         _ entry: Entry,
         _ key: NearKey,
         _ routes: borrowing RouteTable,
+        _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) {
+        if exchange(&entry.pointee.isFetchedAhead, with: false) {
+            counters.usedFetchesAhead &+= 1
+            patterns.noteUse(of: key.bytes, now: turn.now.instant)
+        }
         entry.pointee.grant?.isUnreadWrite = false
         renew(entry, key, routes, &turn)
     }
@@ -180,6 +195,7 @@ struct LocalReads: ~Copyable {
         as id: UInt64,
         to peer: PeerNumber,
         _ routes: borrowing RouteTable,
+        _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) {
         renewals.send(to: peer, &turn)
@@ -189,7 +205,11 @@ struct LocalReads: ~Copyable {
             // The lease shares both packets of a read. A write's response may come from the replica.
             let index = index(of: peer)
             if leases[index].isInUse, leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
-            return ask(for: key, hash: hash, valueFrom: request.pointee.returnsValue ? peer : .none, routes, &turn)
+            let (earlierToken, patterns) = (token, patterns)
+            ask(for: key, hash: hash, valueFrom: request.pointee.returnsValue ? peer : .none, routes, &turn)
+            // Scans and sessions ask for few keys, so they pay nothing for the patterns.
+            guard token != earlierToken, afterMilliseconds <= Self.askMilliseconds else { return }
+            return patterns.noteForwardedRead(of: key, now: now) { fetchAhead($0, routes, &counters, &turn) }
         }
         guard !request.pointee.isRead, let entry = keys.find(hash) else { return }
         entry.pointee.outdatedToken = token
@@ -279,6 +299,36 @@ struct LocalReads: ~Copyable {
         entry.pointee.askAt = now.advanced(byMilliseconds: pause)
         entry.pointee.refusals = min(entry.pointee.refusals + 1, 6)
         (entry.pointee.reason, entry.pointee.isUnused) = (.stable, reason == .firstRead)
+        entry.pointee.isFetchedAhead = false
+    }
+
+    /// Asks for a key as its first read would. If the node refuses, that read can still ask for itself.
+    private mutating func fetchAhead(
+        _ key: UnsafeRawBufferPointer,
+        _ routes: borrowing RouteTable,
+        _ counters: inout RoutingCounters,
+        _ turn: inout Turn
+    ) {
+        let (hash, now) = (KeyHash.hash(key), turn.now.instant)
+        let slice = Slice.index(of: hash)
+        let peer = routes.primary(of: slice)
+        guard routes.role(in: slice) == .none, routes.canAsk(peer), let entry = entry(of: key, hash: hash, now),
+            entry.pointee.askAt <= now
+        else { return }
+        let index = index(of: peer)
+        if let grant = entry.pointee.grant {
+            if isCurrent(grant, at: peer) { return }
+            entry.pointee.lapse(now: now, reads: Self.readsMin)
+        }
+        if leases[index].isDue(now) { leases[index].renew(at: peer, &turn) }
+        guard leases[index].isAccepted, budgets[Int(entry.pointee.budget)].admit(.firstRead) else { return }
+        var request = makeRequest(.firstRead, for: NearKey(key, hash: hash), turn.now)
+        // A large value is not worth a guess. It comes with its first read.
+        request.omittedBytesMin = UInt32(Validation.largeBytesMin)
+        renewals.send(to: peer, &turn)
+        turn.send(to: .peer(peer)) { request.append(to: &$0) }
+        (entry.pointee.isUnused, entry.pointee.isFetchedAhead) = (true, true)
+        counters.fetchesAhead &+= 1
     }
 
     /// Nil if a read of this key, which has no grant, has no reason to ask for one.
