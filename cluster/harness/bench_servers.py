@@ -19,7 +19,7 @@ from typing import Any, Callable, ContextManager, Iterable, Protocol
 
 from . import cache_aside, disk, memcached, ports
 from .bench_cases import Skipped
-from .gateways import Gateway
+from .gateways import WITHOUT_LOCAL_READS, Gateway
 from .nodes import HOST, Cluster, ClusterError, Node, generate_key
 
 NUTCRACKER = "/usr/sbin/nutcracker"
@@ -27,8 +27,6 @@ CONNECTIONS_MAX = 4096
 # All keys of the generator start with it.
 CACHE_ASIDE_PREFIX = "k0000"
 LOCAL_READS, LOCAL_READS_METRIC = "--local-reads", "henge_local_reads_total"
-# Precedes a command. Every build with local reads takes this variable, whatever its default.
-NO_LOCAL_READS = ("env", "HENGE_CLIENT_LOCAL_READS=false")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -263,7 +261,7 @@ class HengeWithoutLocalReads(Henge):
         super().__init__(program, numbers, count=3, replicas=1)
 
     def command(self, node: Node) -> list[str]:
-        return [*NO_LOCAL_READS, *super().command(node)]
+        return [*WITHOUT_LOCAL_READS, *super().command(node)]
 
 
 def local_reads(metrics: Iterable[dict[str, float]]) -> float:
@@ -297,7 +295,7 @@ class HengeByGateway(Henge):
             raise Skipped(f"{program} has no gateway")
         super().__init__(program, numbers, count=3, replicas=replicas)
         places = [(HOST, number) for number in numbers.take(2)]
-        launcher = pinned(self._cores, [] if allows_local_reads else [*NO_LOCAL_READS])
+        launcher = pinned(self._cores, [] if allows_local_reads else [*WITHOUT_LOCAL_READS])
         self.gateway = Gateway(self, places=places, launcher=launcher)
         self.name += "" if allows_local_reads else " without local reads"
 

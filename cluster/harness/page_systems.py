@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 from . import memcached, proxy
 from .bench_cases import Skipped
-from .bench_servers import LOCAL_READS, LOCAL_READS_METRIC, NO_LOCAL_READS, Process, has_memcached, local_reads, takes
-from .gateways import Gateway
+from .bench_servers import LOCAL_READS, LOCAL_READS_METRIC, Process, has_memcached, local_reads, takes
+from .gateways import WITHOUT_LOCAL_READS, Gateway
 from .network import NamespacesRefused, Network
 from .nodes import HOST, Cluster, Node
 from .page_client import Address, PageClient, Place
@@ -50,7 +50,7 @@ SETUPS = {
     "gateway-untrusted": Setup(gateway_flags=(), clock="untrusted"),
 }
 # For a system that may read locally, the same one with local reads off.
-WITHOUT_LOCAL_READS = {name: f"{way}-off" for way in ("nodes", "gateway") for name in (way, f"{way}-local")}
+SYSTEMS_WITHOUT_LOCAL_READS = {name: f"{way}-off" for way in ("nodes", "gateway") for name in (way, f"{way}-local")}
 # What local reads may cost on any load, as a ratio to that.
 OVERHEAD_GOAL = 1.05
 
@@ -86,7 +86,7 @@ def before(name: str) -> str:
 def pairs(names: Collection[str]) -> list[tuple[str, str, float | None]]:
     """The systems of a run that are compared with each other, and the goal for the ratio of the first to the second."""
     found: list[tuple[str, str, float | None]] = [(name, before(name), None) for name in names]
-    found += [(name, other, OVERHEAD_GOAL) for name, other in WITHOUT_LOCAL_READS.items()]
+    found += [(name, other, OVERHEAD_GOAL) for name, other in SYSTEMS_WITHOUT_LOCAL_READS.items()]
     return [(name, other, goal) for name, other, goal in found if name in names and other in names]
 
 
@@ -122,7 +122,7 @@ def _launcher(network: Network, host: str) -> tuple[str, ...]:
 
 def _environment(setup: Setup) -> tuple[str, ...]:
     """Precedes the command of a node or gateway."""
-    return () if setup.allows_local_reads else NO_LOCAL_READS
+    return () if setup.allows_local_reads else WITHOUT_LOCAL_READS
 
 
 class _DelayedCluster(Cluster):
