@@ -124,6 +124,8 @@ class UnitsTest(Units):
         wants.mkdir()
         (wants / "henge@n1.service").symlink_to("/etc/systemd/system/henge@.service")
         shutil.copy(UNITS.parent / "debian/postinst", self.root / "root")
+        (self.root / "usr/lib/henge").mkdir(exist_ok=True)
+        shutil.copy(UNITS / "open-host-clock", self.root / "usr/lib/henge")
         self.assertEqual(self.inside("sh", "/root/postinst", "configure", "0.6.0"), "")
         self.assertEqual(self.inside("systemctl", "is-enabled", "henge.target"), "enabled")
         self.inside("systemctl", "disable", "henge.target")

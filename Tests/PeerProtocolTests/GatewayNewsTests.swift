@@ -15,6 +15,6 @@ import Testing
     func `an obstacle is a field, which a reader may skip`(_ obstacle: LocalReadObstacle) throws {
         let (news, bytes) = body(obstacle)
         #expect(try bytes.withUnsafeBytes { try GatewayNews($0) } == news)
-        #expect(bytes == [1, obstacle.rawValue] + body(nil).1.dropFirst())
+        #expect(bytes == [1, obstacle.rawValue] + body(nil).1.dropFirst(2))
     }
 }

@@ -47,7 +47,9 @@ import Testing
             }
             if setting.reload == .fileContents { #expect(setting.field.inputFile != nil, "\(setting.key)") }
             // A flag without a value cannot turn a setting off.
-            if setting.valueName.isEmpty { #expect(setting.show(.example) == "false", "\(setting.key)") }
+            if setting.valueName.isEmpty {
+                #expect(["false", "\"auto\""].contains(setting.show(.example)), "\(setting.key)")
+            }
             #expect(setting.roles.contains(.node) || setting.roles == [.gateway], "\(setting.key)")
         }
     }

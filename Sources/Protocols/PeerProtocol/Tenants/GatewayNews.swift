@@ -54,7 +54,7 @@ package enum GatewayNews: Hashable, Sendable {
         let start = Frame.begin(.gatewayNews, in: &buffer)
         switch self {
         case .summary(let summary):
-            if let obstacle = summary.obstacle { buffer.append(obstacle.rawValue) }
+            buffer.append(summary.obstacle?.rawValue ?? 0)
             Frame.endFields(start, in: &buffer)
             buffer.append([1, summary.phase.rawValue])
             for text in [summary.name, summary.version] { buffer.appendShortText(text) }

@@ -314,7 +314,7 @@ struct LocalRaceScript {
     }
 
     private func fetchAhead() {
-        let ids = keys[2..<10].map { $0.dropFirst("local".count) }
+        let ids = keys[2..<14].map { $0.dropFirst("local".count) }
         for id in ids { send("ms local\(id) 3\r\nold", at: 0).finish() }
         /// Returns the key that follows, whose primary is n2.
         func readLeader(_ index: Int) -> String {
@@ -325,18 +325,18 @@ struct LocalRaceScript {
         }
         // The first read of each node only gets a lease.
         for number in 0..<20 { readLocally("mg lease\(number) v", at: cautious) }
-        for index in 0..<6 {
+        for index in 0..<10 {
             let reply = readLocally("mg \(readLeader(index)) v", at: cautious)
-            if index >= 3, reply != Self.old {
+            if index >= 8, reply != Self.old {
                 world.fail(.quality(.wait), "NEEDLESS WAIT: a key that usually follows was not fetched ahead")
             }
         }
-        let (unread, written) = (readLeader(6), readLeader(7))
+        let (unread, written) = (readLeader(10), readLeader(11))
         send("ms \(written) 3\r\nnew", at: 1).finish()
         if TextClient(world, at: cautious).send("mg \(written) v").finish() == Self.old {
             world.fail("STALE: a gateway has returned the old value of \(written)")
         }
-        for (key, expected) in [("local\(ids[5])", "HD h1\r\n"), (unread, "HD h0\r\n")]
+        for (key, expected) in [("local\(ids[9])", "HD h1\r\n"), (unread, "HD h0\r\n")]
         where send("mg \(key) h u", at: 1).finish() != expected {
             world.fail("WRONG REPLY: the primary does not know whether \(key) was read")
         }
