@@ -213,7 +213,7 @@ package enum SettingsTable {
             group: .clients,
             roles: [.node, .gateway],
             reload: .value,
-            help: "maximum number of simultaneous client connections; further connections are refused"
+            help: "maximum number of simultaneous client connections; at the limit, tenants get equal shares of them"
         ),
         Setting(
             "client.idle-timeout",

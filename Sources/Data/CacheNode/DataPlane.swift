@@ -500,7 +500,10 @@ package struct DataPlane: ~Copyable {
     package func notePassword(of session: ClientSession) { sessions.authenticator.notePassword(of: session) }
 
     /// What tenants' clients have done since the last call.
-    package mutating func drainUsage() -> [ClientUsage] { sessions.responder.metrics.accounts.drain() }
+    package mutating func drainUsage() -> [ClientUsage] {
+        let refusals = sessions.authenticator.takeRefusals()
+        return sessions.responder.metrics.accounts.drain() + refusals
+    }
 
     package var hasEndedFlushes: Bool { !sessions.responder.metrics.flushes.isEmpty }
 

@@ -30,6 +30,7 @@ package final class SharedState: Sendable {
     let connections = Atomic<Int>(0)
     /// The limit on `connections`.
     let connectionsMax: Atomic<Int>
+    let connectionShares = Mutex(ConnectionShares())
     /// The cluster's setting, which may differ from this node's.
     let replicas: Atomic<Int>
     private let published = Mutex<Topology?>(nil)
@@ -372,6 +373,8 @@ final class WorkerPort: Sendable {
         case flush(FlushFilter, finish: @Sendable (PrefixFlushResult) -> Void)
         /// An operator's listing; see `DataPlane.list`.
         case list(tenant: UInt32, KeyPage.Cursor, finish: @Sendable (KeyPage?) -> Void)
+        /// Close a connection of that tenant; see `ConnectionShares`.
+        case displace(tenant: UInt32)
         /// No new clients; open connections close when they are idle.
         case drainClients
         /// Post `confirmed` once no reply from before this message is still to be sent.

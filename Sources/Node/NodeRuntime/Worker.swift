@@ -21,7 +21,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     static let lingerSeconds: UInt64 = 2
     /// How long a client may take for its TLS handshake and its login, where those are required.
     static let loginSeconds: UInt64 = 10
-    /// The same including the time that its handshake waits for this node.
+    /// The same while the process has more connections than its limit, so that silent clients cannot block the spare ones.
+    static let crowdedLoginSeconds: UInt64 = 2
+    /// The time for both including the time that its handshake waits for this node.
     static let queuedLoginSecondsMax: UInt64 = 60
     /// TLS handshake steps per iteration. Each may take a millisecond, and delays all other clients.
     static let handshakesPerTurnMax = 2
@@ -44,6 +46,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     /// Steps of handshakes that this turn still has time for.
     var handshakesLeft = Worker.handshakesPerTurnMax
     private var links: LinkTable { linkTable }
+    private var shares: ShareKeeper { ShareKeeper(worker: self) }
     private lazy var linkTable = LinkTable(owner: self, traffic: port.traffic)
     /// Nil until a gateway has connected.
     private var gateways: GatewayConnections?
@@ -391,7 +394,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private func take(_ message: WorkerPort.Message) {
         switch message {
         case .client(let client): open(client)
-        case .login(let id, let credential, let isWrong): plane.pointee.finishLogin(id, credential, isWrong: isWrong)
+        case .login(let id, let credential, let isWrong): finishLogin(id, credential, isWrong: isWrong)
+        case .displace(let tenant): shares.displace(tenant: tenant, among: connections)
         case .refreshed(let id, let isDone): plane.pointee.finishRefresh(id, isDone: isDone)
         case .users(let users): adopt(users)
         case .link(let descriptor, let peer, let caller, let bytes, let encryption):
@@ -577,7 +581,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             connections.append(connection)
             port.open.add(client.descriptor, connection.activity)
             if sweepAt == .distantFuture { sweepAt = loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds) }
-            if case .kept(let kept) = client.origin { resume(connection, from: kept.session) }
+            guard case .kept(let kept) = client.origin else { return shares.place(connection, at: .arrival) }
+            shares.place(connection, at: .inheritance)
+            resume(connection, from: kept.session)
         } catch {
             plane.pointee.close(connection.session)
             Socket.close(client.descriptor)
@@ -647,6 +653,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     func shookHands(_ connection: ClientConnection, certificate name: String?) {
         shared.counters.handshakes.add(1, ordering: .relaxed)
         if let name { plane.pointee.open(connection.session, certificate: name) }
+        shares.place(connection, at: .arrival)
     }
 
     func noteFailedHandshake() { shared.counters.handshakesFailed.add(1, ordering: .relaxed) }
@@ -661,14 +668,20 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
                     .flatMap { try? Socket.peerEndpoint(of: $0.descriptor).address }
                 let decision = shared.logins.submit(attempt)
                 switch decision {
-                case .accepted(let credential): plane.pointee.finishLogin(attempt.id, credential)
+                case .accepted(let credential): finishLogin(attempt.id, credential, isWrong: false)
                 case .wrong, .refused:
                     shared.noteRefusedLogin(from: attempt.address)
-                    plane.pointee.finishLogin(attempt.id, nil, isWrong: decision == .wrong)
+                    finishLogin(attempt.id, nil, isWrong: decision == .wrong)
                 case .waits: break
                 }
             }
         }
+    }
+
+    private func finishLogin(_ id: UInt64, _ credential: Credential?, isWrong: Bool) {
+        let connection = plane.pointee.session(of: id).flatMap { ClientConnection.of($0) }
+        plane.pointee.finishLogin(id, credential, isWrong: isWrong)
+        if let connection { shares.place(connection, at: .arrival) }
     }
 
     /// Decrements the connection counts.
@@ -740,6 +753,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     func close(_ connection: ClientConnection) {
         guard !connection.isClosed else { return }
         port.open.remove(connection.descriptor)
+        shares.release(connection)
         plane.pointee.close(connection.session)
         connection.close()
         departed.append(connection)
@@ -765,6 +779,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         port.counters.store(tenants: plane.pointee.tenantCounters)
         port.counters.store(plane.pointee.latencyStatistics)
         port.counters.store(plane.pointee.drainSamples(now: now))
+        let isCrowded = shared.connections.load(ordering: .relaxed) > shared.connectionsMax.load(ordering: .relaxed)
+        let loginLimit = before(isCrowded ? Self.crowdedLoginSeconds : Self.loginSeconds)
         // Backwards, because the last connection takes the index of one that is closed.
         for index in connections.indices.reversed() {
             let connection = connections[index]
@@ -773,8 +789,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             if isTimed, !connection.session.isWatching { connection.close(silentSince: before(idleSeconds), self) }
             if let start = connection.lingerStart, start.nanoseconds < before(Self.lingerSeconds) { close(connection) }
             plane.pointee.notePassword(of: connection.session)
+            let isSlow = connection.loginTimerStart.nanoseconds < loginLimit
+            if isSlow { shares.place(connection, at: .timeout) }
             guard connection.isStranger else { continue }
-            let isSlow = connection.loginTimerStart.nanoseconds < before(Self.loginSeconds)
             if isSlow || connection.openedAt.nanoseconds < before(Self.queuedLoginSecondsMax) { close(connection) }
         }
         shared.tenantRegister.add(plane.pointee.drainUsage(), worker: Int(index), now: now)

@@ -1,6 +1,7 @@
 package import Accounts
 import ClusterCore
 import MemcacheProtocol
+import PeerProtocol
 
 // Client authentication.
 //
@@ -53,6 +54,8 @@ struct Authenticator: ~Copyable {
         var style: ReplyStyle
         /// The length of the `set` that waits in the session's input; nil if the job's request is consumed.
         var setBytes: Int?
+        /// The name with which the client logs in.
+        var user: String?
     }
 
     /// How many clients of a worker may wait for a background job, at most; others are refused.
@@ -63,16 +66,20 @@ struct Authenticator: ~Copyable {
     private let worker: UInt16
     /// Whether clients may connect by TLS.
     private let hasCertificates: Bool
+    private let isGateway: Bool
     /// The users that may log in; nil if clients need no login.
     private(set) var users: Users?
     private var jobs: [BackgroundJob] = []
     private var openJobs: [UInt64: OpenJob] = [:]
     private var jobCounter: UInt64 = 0
+    /// Refused logins since the last `takeRefusals`, by tenant and address.
+    private var refusals: [UInt32: [IPAddress?: UInt64]] = [:]
 
-    init(worker: UInt16, users: Users?, hasCertificates: Bool) {
+    init(worker: UInt16, users: Users?, hasCertificates: Bool, isGateway: Bool) {
         self.worker = worker
         self.users = users
         self.hasCertificates = hasCertificates
+        self.isGateway = isGateway
     }
 
     /// Opens the session of a new client connection.
@@ -134,8 +141,34 @@ struct Authenticator: ~Copyable {
     /// Counts a session whose password has a successor, so that `henge app rotate --finish` can name its host.
     func notePassword(of session: ClientSession) {
         if session.storage.pointee.state.credential.flatMap({ users?.isOld($0) }) == true {
-            session.account?.oldPasswords += 1
+            session.account?.rare.oldPasswords += 1
         }
+    }
+
+    /// Counts a refusal for the user's tenant. Without a known user it counts for that of the listener, or for a gateway's only one.
+    private mutating func noteRefusal(of session: ClientSession, as name: String? = nil) {
+        guard let users else { return }
+        var tenant = session.storage.pointee.state.listenerTenant
+        if let name, let user = users[name] {
+            if let own = user.tenant { tenant = StoredKey.number(ofTenant: own) }
+        } else if tenant == 0, isGateway, users.tenants.count == 1 {
+            tenant = users.tenants.keys.first ?? 0
+        }
+        guard tenant != 0, refusals[tenant]?.count ?? 0 < ClientAccounts.accountsMax else { return }
+        refusals[tenant, default: [:]][session.peer, default: 0] += 1
+    }
+
+    /// The logins that were refused since the last call.
+    mutating func takeRefusals() -> [ClientUsage] {
+        var all: [ClientUsage] = []
+        for (tenant, addresses) in exchange(&refusals, with: [:]) {
+            for (address, count) in addresses {
+                var counts = TenantCounts()
+                counts.refusedLogins = count
+                all.append(ClientUsage(tenant: tenant, address: address, connections: 0, counts: counts))
+            }
+        }
+        return all
     }
 
     // MARK: - Background jobs
@@ -157,6 +190,7 @@ struct Authenticator: ~Copyable {
         _ session: ClientSession,
         _ style: ReplyStyle,
         setBytes: Int? = nil,
+        user: String? = nil,
         _ job: (UInt64) -> BackgroundJob
     ) -> Bool {
         guard openJobs.count < Self.jobsMax else { return false }
@@ -164,7 +198,8 @@ struct Authenticator: ~Copyable {
         let id = UInt64(worker) << 48 | jobCounter
         var format = ReplyFormat(.version)
         format.style = style
-        openJobs[id] = OpenJob(session: session, place: session.reserve(for: format), style: style, setBytes: setBytes)
+        let place = session.reserve(for: format)
+        openJobs[id] = OpenJob(session: session, place: place, style: style, setBytes: setBytes, user: user)
         jobs.append(job(id))
         session.storage.pointee.state.login = .checking
         session.waitsForRequest = true
@@ -197,6 +232,7 @@ struct Authenticator: ~Copyable {
             if job.setBytes != nil, credential == nil {
                 return end(id, isWrong ? .done : .unchecked, &responder.scheduler) { _, _ in }
             }
+            noteRefusal(of: session, as: job.user)
             if job.style.language != .binary { session.closeWithinRequest() }
             end(id, .needed, &responder.scheduler) { ErrorReplies.write(.authenticationFailure, $1, to: &$0) }
             return
@@ -244,13 +280,14 @@ struct Authenticator: ~Copyable {
     ) {
         metrics.counts.pointee.logins += 1
         let job: (UInt64) -> BackgroundJob = { .logIn(LoginAttempt(id: $0, name: name, password: password)) }
-        if begin(session, style, setBytes: setBytes, job) { return }
+        if begin(session, style, setBytes: setBytes, user: name, job) { return }
         metrics.counts.pointee.refusedLogins += 1
         if setBytes != nil {
             session.storage.pointee.state.login = .unchecked
             session.wantsResume = true
             return
         }
+        noteRefusal(of: session, as: name)
         session.write { ErrorReplies.write(.authenticationFailure, style, to: &$0) }
         if style.language != .binary { session.closeWithinRequest() }
     }
@@ -284,6 +321,7 @@ struct Authenticator: ~Copyable {
             metrics.counts.pointee.logins += 1
             metrics.counts.pointee.refusedLogins += 1
             session.storage.pointee.state.login = .needed
+            noteRefusal(of: session)
             return refuse(.authenticationFailure)
         }
         logIn(login.name, login.password, format.style, session, metrics)
@@ -361,6 +399,7 @@ struct Authenticator: ~Copyable {
             session.write { ResponseWriter.status(.version, to: &$0) }
             return consumed
         case .unauthenticated(let consumed):
+            noteRefusal(of: session)
             session.write { ResponseWriter.error(.unauthenticated, to: &$0) }
             return consumed
         case .malformed(let error, let consumed):
@@ -374,7 +413,7 @@ struct Authenticator: ~Copyable {
     }
 
     /// Processes one binary packet of an unauthenticated client.
-    private func takePacket(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> LoginStep {
+    private mutating func takePacket(_ bytes: UnsafeRawBufferPointer, _ session: ClientSession) -> LoginStep {
         guard bytes.count >= BinaryHeader.byteCount else { return .needMore }
         let header = BinaryHeader(bytes)
         let isAllowed =
@@ -387,6 +426,7 @@ struct Authenticator: ~Copyable {
             style.language = .binary
             style.opcode = header.opcode
             style.opaque = header.opaque
+            noteRefusal(of: session)
             session.write { BinaryResponse.error(style, .authenticationFailed, to: &$0) }
             session.isClosing = true
             return .consumed(bytes.count)

@@ -1,5 +1,6 @@
 package import ClusterCore
 import MemcacheProtocol
+import PeerProtocol
 
 /// The protocol state of one client connection. It only consumes and produces bytes, so it works with any transport.
 package final class ClientSession {
@@ -164,6 +165,28 @@ package final class ClientSession {
 
     /// Whether the client must authenticate before it can use the cache.
     package var mustLogIn: Bool { storage.pointee.state.login == .needed }
+
+    /// The tenant in whose share of the connections it counts; nil while the client has to log in, or is doing so.
+    package var shareTenant: UInt32? {
+        let login = storage.pointee.state.login
+        return login == .needed || login == .checking ? nil : tenant
+    }
+
+    /// Whether its first line may be a login, and so change its tenant.
+    package var mayChangeTenant: Bool { storage.pointee.state.login == .offered && !storage.pointee.state.isConfined }
+
+    /// Whether the admin port has opened it.
+    package var isAdministrator: Bool { storage.pointee.state.isAdministrator }
+
+    /// Counts the connection as refused or closed at the limit.
+    package func countRefusal() { account?.rare.refusedConnections += 1 }
+
+    /// Closes a connection that has just arrived or logged in, with the error for the limit in place of the login's reply.
+    package func refuse() {
+        output.removeAll()
+        ResponseWriter.error(.tooManyConnections, to: &output.buffer)
+        isClosing = true
+    }
 
     /// Whether the client has sent `watch`, and only receives from then on.
     package var isWatching: Bool { !storage.pointee.state.watched.isEmpty }

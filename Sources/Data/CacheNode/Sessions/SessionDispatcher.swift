@@ -50,7 +50,8 @@ struct SessionDispatcher: ~Copyable {
         authenticator = Authenticator(
             worker: worker,
             users: configuration.users,
-            hasCertificates: configuration.hasCertificates
+            hasCertificates: configuration.hasCertificates,
+            isGateway: configuration.gatewayReads != nil
         )
         statistics = StatisticsReporter(worker: worker, configuration)
         watchers = Watchers(worker: worker)

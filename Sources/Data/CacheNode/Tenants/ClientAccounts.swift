@@ -29,8 +29,8 @@ struct ClientAccounts {
     final class Account {
         let counters = UnsafeMutablePointer<Counters>.allocate(capacity: 1)
         var connections = 0
-        /// See `TenantCounts.oldPasswords`.
-        var oldPasswords: UInt64 = 0
+        /// What is counted outside of requests: old passwords and refusals.
+        var rare = TenantCounts()
 
         fileprivate init() { counters.initialize(to: Counters()) }
         deinit { counters.deallocate() }
@@ -97,7 +97,7 @@ struct ClientAccounts {
         for key in Array(accounts.keys) {
             guard let (counters, connections) = accounts[key].map({ ($0.counters, $0.connections) }) else { continue }
             var counts = TenantCounts(counters.pointee)
-            counts.oldPasswords = accounts[key].map { exchange(&$0.oldPasswords, with: 0) } ?? 0
+            if let account = accounts[key] { counts.add(exchange(&account.rare, with: TenantCounts())) }
             drained.byTenant[key.tenant, default: .init()].add(exchange(&counters.pointee.commands, with: .init()))
             (counters.pointee.latency, counters.pointee.failures) = (LatencyHistogram(), 0)
             if connections > 0 || !counts.isEmpty {

@@ -1,3 +1,4 @@
+import CacheNode
 import ClusterCore
 import Glibc
 import Reactor
@@ -119,7 +120,8 @@ final class ClientAcceptor {
             guard let descriptor = group.accept(from: listener) else { return }
             shared.counters.connectionsTotal.add(1, ordering: .relaxed)
             let count = shared.connections.add(1, ordering: .relaxed).newValue
-            guard count <= shared.connectionsMax.load(ordering: .relaxed) else {
+            let excess = count - shared.connectionsMax.load(ordering: .relaxed)
+            guard excess <= 0 || (excess <= ConnectionShares.spareCount && !shared.clientTenants.isEmpty) else {
                 shared.connections.subtract(1, ordering: .relaxed)
                 shared.counters.connectionsRejected.add(1, ordering: .relaxed)
                 if case .secured = origin {

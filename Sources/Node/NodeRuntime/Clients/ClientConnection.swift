@@ -62,6 +62,8 @@ final class ClientConnection: EventHandler {
     var mustLeave = false
     /// Whether a first users file disconnects this client.
     let followsUsersFile: Bool
+    /// The tenant for which `ConnectionShares` counts it; nil if it is not counted.
+    var share: UInt32?
 
     init(_ client: ArrivingClient, itemBytesMax: Int, worker: Worker) {
         descriptor = client.descriptor
@@ -149,6 +151,11 @@ final class ClientConnection: EventHandler {
 
     /// Whether the client has yet to log in or to complete its TLS handshake.
     var isStranger: Bool { session.mustLogIn || tls?.isEstablished == false }
+
+    /// Whether the limit on connections applies to it: it is a client's, past its TLS handshake, and not about to close.
+    var needsShare: Bool {
+        !isClosed && !isStranger && !session.isClosing && !session.discardsReplies && !session.isAdministrator
+    }
 
     private var mayRead: Bool { !isAtEnd && !isBlocked && !mustLeave && session.mayRead }
 
