@@ -4,6 +4,8 @@ private import FoundationEssentials
 package enum MemberQuestion: Codable, Sendable {
     /// Stores the sender's new events and changes. The answer is `true`.
     case keepEvents(EventList)
+    /// Stores what the sender's clients and gateways suffer from. The answer is `true`.
+    case keepFaults(FaultNews)
     /// An `EventList` of all that the members share.
     case sharedEvents
     /// Which gateways and tenants the member has heard of, and which of its processes do without local reads.
@@ -25,6 +27,18 @@ package enum MemberQuestion: Codable, Sendable {
     }
 
     package var target: String { Self.prefix + String(decoding: AdminResponse.json(self).body, as: UTF8.self) }
+}
+
+/// The present faults of one node's clients, and of the gateways that follow it.
+package struct FaultNews: Codable, Hashable, Sendable {
+    package var node: String
+    package var faults: [TenantFault] = []
+    /// The names of the gateways that have refused or closed client connections in the last minute, sorted.
+    package var fullGateways: [String] = []
+
+    package init(node: String) { self.node = node }
+
+    package var isEmpty: Bool { faults.isEmpty && fullGateways.isEmpty }
 }
 
 /// Who has sent the request that the current task handles.

@@ -152,7 +152,7 @@ package final class Administration: NodeAdministration {
     private func warnings(of condition: ClusterCondition) -> [String] {
         var condition = condition
         condition.isZoneExpected = isZoneExpected
-        return condition.warnings + prefixWatch.warnings
+        return tenantReporter.health.board.warnings + condition.warnings + prefixWatch.warnings
     }
 
     /// This node's report, followed by those of the other members if the request covers the cluster.
@@ -379,7 +379,7 @@ package final class Administration: NodeAdministration {
     /// Records events, and exchanges them with the other members, until it is cancelled.
     package func keepEvents(of gate: AdminGate) async {
         while !Task.isCancelled {
-            await tenantReporter.advance()
+            await tenantReporter.advance(lost: eventKeeper.lostHosts)
             await eventKeeper.advance(changes: gate.changes)
             await SharedTimer.wait(everyMilliseconds: 1000)
         }

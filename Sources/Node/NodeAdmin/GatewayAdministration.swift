@@ -1,7 +1,9 @@
 package import AdminServer
+import CacheNode
 import ClusterControl
 import ClusterCore
 package import NodeRuntime
+import Reactor
 package import Restarts
 package import Startup
 package import SystemdSupport
@@ -53,12 +55,25 @@ package struct GatewayAdministration: MonitoredProcess {
             )
         }
         var report = DoctorReport(node: settings.node, settings: "of a gateway", members: [], findings: findings)
-        report.warnings = settings.warnings
+        let warnings = faults().map(\.summary) + status.problemTexts + (settings.warnings ?? [])
+        if !warnings.isEmpty { report.warnings = warnings }
         if let obstacle = gateway.shared.localReadObstacle {
             let own = LocalReadSurvey.Process(name: settings.node, isGateway: true, obstacle: obstacle.rawValue)
             report.withoutLocalReads = LocalReadSurvey.gaps(of: [own])
         }
         return report
+    }
+
+    /// The faults of this gateway's clients in the last 10 to 20 seconds.
+    private func faults() -> [TenantFault] {
+        let (names, host) = (gateway.shared.clientTenants, gateway.shared.configuration.name)
+        let recent = gateway.shared.tenantRegister.withState { $0.ledger.recent(now: SystemClock.monotonic()) }
+        var faults: [TenantFault] = []
+        for (key, counts) in recent.counts {
+            guard let tenant = names[key.tenant] else { continue }
+            faults += counts.faultCauses.map { TenantFault(tenant: tenant, cause: $0, hosts: [host]) }
+        }
+        return TenantFault.sum(faults)
     }
 
     package func metrics() async -> String {

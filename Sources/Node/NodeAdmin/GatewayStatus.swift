@@ -34,15 +34,18 @@ package final class GatewayStatus: GatewayObserver {
         return Readiness(ready: condition == .following, reasons: (condition == .following ? [] : [text]) + warnings)
     }
 
-    private var warnings: [String] {
+    /// The present `RequestProblems`, a sentence each.
+    var problemTexts: [String] {
         let present = problems.withLock { $0 }
         let texts: [(problem: RequestProblems, text: String)] = [
             (.openMissOverflow, ClusterCondition.openMissWarning(on: "this gateway")),
             (.unsavedDeletes, ClusterCondition.unsavedDeleteWarning(on: "this gateway")),
             (.refusedClients, ClusterCondition.refusalWarning(on: "this gateway")),
         ]
-        return texts.filter { present.contains($0.problem) }.map { "warning: " + $0.text }
+        return texts.filter { present.contains($0.problem) }.map { $0.text }
     }
+
+    private var warnings: [String] { problemTexts.map { "warning: " + $0 } }
 
     /// For the service manager.
     private var summary: String { ([state.withLock { $0.text }] + warnings).joined(separator: "; ") }

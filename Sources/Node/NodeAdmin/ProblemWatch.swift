@@ -14,7 +14,7 @@ struct ProblemWatch {
     private static let logMilliseconds: UInt64 = 60_000
     /// For how long a false miss counts as recent.
     private static let falseMissMilliseconds: UInt64 = 10_000
-    private static let refusalMilliseconds: UInt64 = 60_000
+    static let refusalMilliseconds: UInt64 = 60_000
     /// A gateway repeats its report of unsaved deletes more often than this.
     private static let gatewayReportMilliseconds: UInt64 = 3000
 
@@ -62,7 +62,7 @@ struct ProblemWatch {
                 )
             }
             refusalLog.advance(to: now, shared, logger)
-            let refused = shared.refusedConnectionCount + gateways.refusalReports
+            let refused = shared.refusedConnectionCount
             if exchange(&refusals, with: refused) != refused {
                 refusalsUntil = now.advanced(byMilliseconds: Self.refusalMilliseconds)
             }

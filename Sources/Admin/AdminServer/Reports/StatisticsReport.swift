@@ -290,7 +290,11 @@ package struct OverviewReport: Codable, Hashable, Sendable {
         package var uptimeSeconds: UInt64?
         /// Its own clients, and those of the gateways that follow it.
         package var connections: UInt64?
+        /// Of `connections`, those of the gateways; nil if there are none.
+        package var gatewayConnections: UInt64?
         package var rates: Rates?
+
+        package var ownConnections: UInt64? { connections.map { $0 - min($0, gatewayConnections ?? 0) } }
 
         /// - Parameter ageMilliseconds: nil where `statistics` are fresh.
         package init(name: String, statistics: StatisticsReport?, ageMilliseconds: UInt64? = nil) {
@@ -299,6 +303,7 @@ package struct OverviewReport: Codable, Hashable, Sendable {
             self.ageMilliseconds = ageMilliseconds
             uptimeSeconds = statistics?.$uptimeSeconds
             connections = statistics?.$connections.map { $0 &+ (statistics?.gateways?.connections ?? 0) }
+            if let count = statistics?.gateways?.connections, count > 0 { gatewayConnections = count }
             rates = statistics?.rates
         }
     }

@@ -33,6 +33,8 @@ package struct TenantList: Codable, Hashable, Sendable {
         package var hosts: [Host]?
         /// Without its prefixes.
         package var lastFlush: EventReport?
+        /// Its health in the whole cluster; nil if all is well.
+        package var faults: [TenantFault]?
 
         package init(name: String) { self.name = name }
     }
@@ -71,6 +73,58 @@ package struct TenantList: Codable, Hashable, Sendable {
             return sum
         }
         .sorted { ($1.rates.requests, $0.name) < ($0.rates.requests, $1.name) }
+    }
+}
+
+/// The hosts of a tenant that are unhealthy for one cause.
+package struct TenantFault: Codable, Hashable, Sendable {
+    package struct Cause: OpenEnumeration {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        /// A gateway has fallen silent without a stop.
+        package static let lostHost = Cause(rawValue: "lost_host")
+        package static let refusedLogins = Cause(rawValue: "refused_logins")
+        package static let refusedConnections = Cause(rawValue: "refused_connections")
+        package static let errors = Cause(rawValue: "errors")
+
+        package static let all: [Cause] = [.lostHost, .refusedLogins, .refusedConnections, .errors]
+    }
+
+    /// The most hosts that `summary` names.
+    private static let namesMax = 5
+
+    package var tenant: String
+    package var cause: Cause
+    /// As `TenantList.Host.name`, and sorted.
+    package var hosts: [String]
+
+    package init(tenant: String, cause: Cause, hosts: [String]) {
+        (self.tenant, self.cause, self.hosts) = (tenant, cause, hosts)
+    }
+
+    /// One fault for each tenant and cause, sorted.
+    package static func sum(_ faults: [TenantFault]) -> [TenantFault] {
+        let sums = Dictionary(grouping: faults) { [$0.tenant, $0.cause.rawValue] }.values.map { parts in
+            TenantFault(tenant: parts[0].tenant, cause: parts[0].cause, hosts: Set(parts.flatMap(\.hosts)).sorted())
+        }
+        return sums.sorted { ($0.tenant, $0.cause.rawValue) < ($1.tenant, $1.cause.rawValue) }
+    }
+
+    /// The fault and its remedy.
+    package var summary: String {
+        var names = hosts.prefix(Self.namesMax).joined(separator: ", ")
+        if hosts.count > Self.namesMax { names += " and others" }
+        let text: String
+        switch cause {
+        case .lostHost: text = "lost \(names) without a stop: check that the gateway there runs and reaches the nodes"
+        case .refusedLogins: text = "refused logins from \(names): check the user name and password there"
+        case .refusedConnections:
+            text = "refused connections from \(names): look for a leak there, or raise client.max-connections"
+        default: text = "\(cause) on \(names): 'henge app watch \(tenant)' shows its requests"
+        }
+        return "application \(tenant) has \(text)"
     }
 }
 

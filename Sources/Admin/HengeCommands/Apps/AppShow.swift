@@ -14,10 +14,13 @@ struct TenantArgument: ParsableArguments {
 struct AppShow: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Show an application's requests, memory, hosts and last events.",
+        abstract: "Show an application's health, requests, memory, hosts and last events.",
         discussion: """
             Rates cover the last 10 to 20 seconds. Hosts are listed busiest first: gateways by name and with their \
             version, and clients that connect to the nodes by address. Items, memory and evictions include replicas.
+
+            An application is unhealthy if one of its hosts was lost without a stop, or has refused logins, refused \
+            connections or errors. That does not affect the exit code.
             """
     )
 

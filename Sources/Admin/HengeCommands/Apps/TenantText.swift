@@ -15,28 +15,35 @@ enum TenantText {
             memory(tenant), Readable.count(tenant.hostNames.count), flushed ?? "-", misses(tenant).first ?? "-",
             CompactText.rate(tenant.rates.evictions), Readable.count(tenant.connections),
         ]
-        return [tenant.name] + cells(tenant.rates) + rest
+        return [tenant.name + (tenant.faults == nil ? "" : " !")] + cells(tenant.rates) + rest
     }
 
     /// One application with its hosts.
     static func lines(_ tenant: TenantList.Tenant, columns: Int) -> [Line] {
         let rates = cells(tenant.rates)
-        let facts = [
-            "application \(tenant.name)", "requests \(rates[0])/s", "hits \(rates[1])", "p99 \(rates[2])",
+        let facts: [String] = [
+            "application \(tenant.name)", tenant.faults == nil ? "healthy" : "unhealthy", "requests \(rates[0])/s",
+            "hits \(rates[1])", "p99 \(rates[2])",
             "errors \(rates[3])/s", "evictions \(CompactText.rate(tenant.rates.evictions))/s",
             "items \(Readable.count(tenant.items))", "memory \(Readable.bytes(tenant.bytes))",
             "reserved \(tenant.reservedBytes.map(Readable.bytes) ?? "none")",
         ]
+        let faults = tenant.faults ?? []
         var head = Line.facts(facts, columns: columns)
+        head += faults.flatMap { Line.sentence($0.summary, label: "warning: ", .yellow, columns: columns) }
         let reasons = misses(tenant).joined(separator: ", ")
         if !reasons.isEmpty { head += Line.sentence(reasons, label: "misses ", columns: columns) }
         head.append(Line(""))
-        guard let hosts = tenant.hosts, !hosts.isEmpty else { return head + [Line("no client is connected", .faint)] }
+        let hosts = tenant.hosts ?? []
+        let lost = faults.first { $0.cause == .lostHost }?.hosts ?? []
+        if hosts.isEmpty, lost.isEmpty { return head + [Line("no client is connected", .faint)] }
         let titles = ["HOST", "REQS/S", "HITS", "P99", "ERR/S", "CONNS", "GATEWAY", "ADDRESS"]
         var table = TextTable(titles, fit: .names(column: 0, spare: 1))
-        for host in hosts {
+        for name in lost { table.add([name, "-", "-", "-", "-", "-", "lost", "-"], .yellow) }
+        for host in hosts where !lost.contains(host.name) {
+            let isUnhealthy = faults.contains { $0.hosts.contains(host.name) }
             let rest = [Readable.count(host.connections), host.version ?? "-", host.address ?? "-"]
-            table.add([host.name] + cells(host.rates) + rest)
+            table.add([host.name] + cells(host.rates) + rest, isUnhealthy ? .yellow : nil)
         }
         return head + table.lines(columns: columns)
     }

@@ -13,7 +13,7 @@ struct TopList {
 
     /// The sort order. A list without that metric keeps its default order.
     enum Order: String, CaseIterable {
-        /// Nodes in trouble, the busiest keys and the newest events first.
+        /// Nodes and applications in trouble, the busiest keys and the newest events first.
         case usual = "default"
         case requests, writes, misses, latency, bytes, cpu, name
     }
@@ -122,7 +122,7 @@ struct TopList {
         let disk = overview.status.hasDiskTier ? [StatusText.disk(member), CompactText.rate(rates?.diskHits)] : []
         let rest: [String] = [
             CompactText.percent(rates?.processor), CompactText.rate(rates?.errors), CompactText.rate(rates?.evictions),
-            node?.connections.map { Readable.count(Int(clamping: $0)) } ?? "-",
+            node?.ownConnections.map { Readable.count(Int(clamping: $0)) } ?? "-",
             member.$items.map(Readable.count) ?? "-", member.$primaries.map(Readable.count) ?? "-",
             node?.uptimeSeconds.map { CompactText.span(seconds: Int(clamping: $0)) } ?? "-",
         ]
@@ -158,10 +158,12 @@ struct TopList {
     private static func row(_ tenant: TenantList.Tenant, now: UInt64) -> Row {
         let rates = tenant.rates
         let numbers: [Order: Double] = [
+            .usual: Double(tenant.faults?.count ?? 0),
             .requests: rates.reads + rates.writes, .writes: rates.writes, .bytes: Double(tenant.bytes),
             .misses: rates.reads * (1 - (rates.hitRatio ?? 1)), .latency: Double(rates.p99 ?? 0),
         ]
-        return Row(cells: TenantText.cells(tenant, now: now), name: tenant.name, numbers: numbers)
+        let tint: Line.Tint? = tenant.faults == nil ? nil : .yellow
+        return Row(cells: TenantText.cells(tenant, now: now), tint: tint, name: tenant.name, numbers: numbers)
     }
 
     private static func row(_ counts: CacheAsideReport) -> Row {

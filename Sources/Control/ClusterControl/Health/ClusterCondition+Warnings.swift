@@ -108,7 +108,7 @@ extension ClusterCondition {
             has the reason
             """
         }
-        let refused = names(.refusedClients).map { Self.refusalWarning(on: "\($0) or its gateways") }
+        let refused = names(.refusedClients).map(Self.refusalWarning)
         let unsaved = names(.unsavedDeletes).map { Self.unsavedDeleteWarning(on: "\($0) or its gateways") }
         return [dropped, unsaved, missing, refused, names(.openMissOverflow).map(Self.openMissWarning)].compactMap(
             \.self

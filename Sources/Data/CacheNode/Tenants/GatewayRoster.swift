@@ -15,6 +15,8 @@ package struct GatewayRoster: Sendable {
         package var tenants: [UInt32: Int]
         package var heardAt: Instant
         package var obstacle: LocalReadObstacle?
+        /// When it last reported that a limit has cost a client its connection.
+        package var refusedAt: Instant?
         /// False once its connection has closed, or it has been silent. It may follow another node then.
         package var isFollowing = true
         fileprivate var wasSuspected = false
@@ -64,7 +66,8 @@ package struct GatewayRoster: Sendable {
             connections: Int(summary.connections),
             tenants: [:],
             heardAt: now,
-            obstacle: summary.obstacle
+            obstacle: summary.obstacle,
+            refusedAt: before?.refusedAt
         )
         var counts: [(UInt32, TenantCounts)] = []
         for tenant in summary.tenants where Users.isName(tenant.name) {
@@ -92,6 +95,8 @@ package struct GatewayRoster: Sendable {
     }
 
     package mutating func noteClose(of caller: GatewayCaller) { gateways[caller]?.isFollowing = false }
+
+    package mutating func noteRefusal(at caller: GatewayCaller, now: Instant) { gateways[caller]?.refusedAt = now }
 
     /// Forgets what is old, and returns the gateways that have fallen silent without notice, each once.
     package mutating func advance(to now: Instant, hasLease: Bool) -> [(id: NodeID, gateway: Gateway)] {

@@ -71,6 +71,13 @@ struct EventJournal: Sendable {
     /// What all members keep.
     var shared: EventList { list(entries.values.filter { $0.group != "members" }) }
 
+    /// The events of gateways, in no order.
+    var gatewayEvents: [EventReport] {
+        var events: [EventReport] = []
+        for case .event(let event) in entries.values where event.gateway != nil { events.append(event) }
+        return events
+    }
+
     /// Adds this node's membership events. `skipped` were dropped before they got here.
     mutating func record(members events: [EventReport], skipped: UInt64) {
         lastNumber += skipped

@@ -18,6 +18,8 @@ actor EventKeeper {
     /// How many newly seen members are asked for their events, and how often if they do not respond.
     private static let sourcesMax = 2
     private static let attemptsMax = 5
+    /// A gateway that follows this node has sent a summary within this time.
+    private static let presenceMilliseconds: UInt64 = 2000
 
     private let node: Node
     private let others: MemberReports
@@ -39,6 +41,11 @@ actor EventKeeper {
     }
 
     var ownEvents: EventList { journal.own }
+
+    /// See `LostHost.find`.
+    var lostHosts: [LostHost: UInt64] {
+        LostHost.find(in: journal.gatewayEvents, unixMilliseconds: node.shared.now.unixMilliseconds)
+    }
 
     /// All events, with those in the other members' lists.
     func events(with lists: [EventList]) async -> EventList {
@@ -99,6 +106,7 @@ actor EventKeeper {
     /// Call it each second.
     func advance(changes: [ChangeReport]) async {
         await collect(changes: changes)
+        await recordReturnedHosts()
         save()
         let members = await node.otherLivingMembers()
         if let news = journal.takeUnshared() {
@@ -147,6 +155,18 @@ actor EventKeeper {
             let age = now.milliseconds(since: gateway.heardAt)
             guard !heard.values.contains(where: { $0.ageMilliseconds[id.description] ?? .max < age }) else { continue }
             await record(event(of: gateway, "lost"))
+        }
+    }
+
+    /// A gateway may not know that its host counts as lost, for example if it has replaced a crashed one within seconds.
+    private func recordReturnedHosts() async {
+        let lost = lostHosts
+        if lost.isEmpty { return }
+        let (now, names) = (SystemClock.monotonic(), node.shared.knownTenants)
+        let gateways = node.shared.tenantRegister.withState { $0.roster.gateways }
+        for gateway in gateways.values where now.milliseconds(since: gateway.heardAt) < Self.presenceMilliseconds {
+            let hosts = gateway.tenants.keys.map { LostHost(tenant: names[$0] ?? "", name: gateway.name) }
+            if hosts.contains(where: { lost[$0] != nil }) { await record(event(of: gateway, "returned")) }
         }
     }
 

@@ -7,6 +7,7 @@ import PeerProtocol
 /// The tenants' metrics. Their requests are those of this node's clients and of the gateways that follow it.
 enum TenantMetrics {
     private static let clients = "this node's clients and those of the gateways that follow it"
+    private static let helpSuffix = " Present only with tenants."
 
     static func text(_ reporter: TenantReporter) -> String {
         let rows = reporter.rows(named: nil).sorted { $0.name < $1.name }
@@ -19,8 +20,11 @@ enum TenantMetrics {
         }
         let totals = register.withState { $0.ledger.totals }
         let sources = rows.map { (row: $0, counts: totals[StoredKey.number(ofTenant: $0.name)] ?? TenantCounts()) }
+        let faults = Dictionary(grouping: reporter.health.board.faults, by: \.tenant)
+        let states = rows.map { (name: $0.name, faults: faults[$0.name] ?? []) }
         return overflows.text(limits)
-            + tenants.text(by: "tenant", sources, named: \.row.name, helpSuffix: " Present only with tenants.")
+            + tenants.text(by: "tenant", sources, named: \.row.name, helpSuffix: helpSuffix)
+            + health.text(by: "tenant", states, named: \.name, helpSuffix: helpSuffix)
     }
 
     private static let overflows: MetricTable<Series> = [
@@ -45,6 +49,16 @@ enum TenantMetrics {
         }: "Those requests that failed, or whose value was too large.",
         .histogram("henge_tenant_request_duration_seconds") { latency($0.counts) }: "Seconds that \(clients) waited.",
     ]
+
+    private static let health: MetricTable<(name: String, faults: [TenantFault])> = [
+        .gauge("henge_tenant_unhealthy") { causes(of: $0.faults) }:
+            "1 while a host of the tenant has a fault with this cause, anywhere in the cluster."
+    ]
+
+    private static func causes(of faults: [TenantFault]) -> Series {
+        let present = faults.map(\.cause)
+        return Series(by: "cause", TenantFault.Cause.all, named: { $0.rawValue }, value: { present.contains($0) })
+    }
 
     private static func latency(_ counts: TenantCounts) -> LatencyHistogram {
         var latency = LatencyHistogram()

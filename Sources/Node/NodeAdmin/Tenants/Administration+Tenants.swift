@@ -22,8 +22,10 @@ extension Administration {
         var list = TenantList(sum: tenantReporter.rows(named: name) + parts.values.flatMap(\.tenants))
         list.missingMembers = members.filter { parts[$0] == nil }
         let flushes = await eventKeeper.sharedEvents().events.filter { $0.flush != nil }
+        let faults = Dictionary(grouping: tenantReporter.health.board.faults, by: \.tenant)
         list.tenants = list.tenants.map { row in
             var row = row
+            row.faults = faults[row.name]
             row.lastFlush = flushes.last { $0.concerns(tenant: row.name) }?.withoutKeys
             return row
         }
@@ -80,6 +82,9 @@ extension Administration {
         switch question {
         case .keepEvents(let news):
             await eventKeeper.merge([news])
+            return true
+        case .keepFaults(let news):
+            tenantReporter.health.keep(news)
             return true
         case .sharedEvents: return await eventKeeper.sharedEvents()
         case .gateways:

@@ -41,15 +41,19 @@ final class TenantReporter: Sendable {
     private static let listingMilliseconds: UInt64 = 10_000
 
     let shared: SharedState
+    let health: TenantHealth
     private let node: Node
     private let others: MemberReports
     private let namingAt = Mutex(Instant(nanoseconds: 0))
     private let missWindow = Mutex(MissWindow(now: SystemClock.monotonic()))
 
-    init(node: Node, others: MemberReports) { (self.node, self.others, shared) = (node, others, node.shared) }
+    init(node: Node, others: MemberReports) {
+        (self.node, self.others, shared) = (node, others, node.shared)
+        health = TenantHealth(node: node, others: others)
+    }
 
     /// Call it each second.
-    func advance() async {
+    func advance(lost: [LostHost: UInt64]) async {
         let now = SystemClock.monotonic()
         shared.withWatchQueues { $0.expireSubscriptions(now: now) }
         let misses = shared.shards?.missCounts() ?? MissCounts()
@@ -62,6 +66,21 @@ final class TenantReporter: Sendable {
         }
         let names = shared.knownTenants
         shared.tenantRegister.withState { $0.ledger.keep(names) }
+        await health.advance(faults: faults(names: names), lost: lost)
+    }
+
+    /// The faults of this node's clients and gateways in the last 10 to 20 seconds, one for each host.
+    private func faults(names: [UInt32: String]) -> [TenantFault] {
+        let recent = shared.tenantRegister.withState { $0.ledger.recent(now: SystemClock.monotonic()) }
+        if recent.counts.values.allSatisfy({ $0.faultCauses.isEmpty }) { return [] }
+        var faults: [TenantFault] = []
+        for (number, sources) in hosts().sources {
+            for (host, counts) in sources {
+                guard let host, let tenant = names[number] else { continue }
+                faults += counts.faultCauses.map { TenantFault(tenant: tenant, cause: $0, hosts: [host.name]) }
+            }
+        }
+        return faults
     }
 
     /// Asks the other members for the tenants of their gateways.

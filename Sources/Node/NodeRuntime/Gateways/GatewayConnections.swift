@@ -206,6 +206,7 @@ final class GatewayConnections {
     private func note(_ report: GatewayReport, of connection: GatewayConnection) {
         let (shared, now) = (worker.shared, worker.loop.now.instant)
         shared.gateways.add(report, now: now)
+        if report.hasRefusedClients { shared.tenantRegister.noteRefusal(at: connection.link, now: now) }
         guard report.hasTimeouts, timeoutNoteAt <= now else { return }
         timeoutNoteAt = now.advanced(byMilliseconds: Self.timeoutNoteMilliseconds)
         shared.control.post(.ask { plane, now in plane.noteGatewayTimeouts(now: now.instant) })

@@ -18,7 +18,6 @@ package final class GatewayRegister: Sendable {
     /// What the gateways have reported.
     package struct Problems: Sendable {
         package var falseMissReports: UInt64 = 0
-        package var refusalReports: UInt64 = 0
         package var deleteDroppedAt: Instant?
         /// When a gateway last reported deletes that its disk had not taken.
         package var deletesUnsavedAt: Instant?
@@ -64,7 +63,6 @@ package final class GatewayRegister: Sendable {
         latencies.withLock { $0.add(report) }
         reported.withLock { problems in
             if report.hasFalseMisses { problems.falseMissReports += 1 }
-            if report.hasRefusedClients { problems.refusalReports += 1 }
             if report.hasUnsavedDeletes { problems.deletesUnsavedAt = now }
             guard let age = report.droppedDeleteAgeMilliseconds.map({ UInt64($0) * 1_000_000 }) else { return }
             let droppedAt = Instant(nanoseconds: now.nanoseconds - min(age, now.nanoseconds))

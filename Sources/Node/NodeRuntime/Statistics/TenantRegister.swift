@@ -66,6 +66,10 @@ package final class TenantRegister: Sendable {
 
     func noteClose(of link: GatewayLink) { withState { $0.roster.noteClose(of: link.caller) } }
 
+    func noteRefusal(at link: GatewayLink, now: Instant) {
+        withState { $0.roster.noteRefusal(at: link.caller, now: now) }
+    }
+
     /// Nil before the gateway's first summary.
     func name(of link: GatewayLink) -> String? { withState { $0.roster.gateways[link.caller]?.name } }
 }
