@@ -60,11 +60,14 @@ extension Administration {
         routes.add(api.upgradeHold) { _, _ in try await self.upgrade(.hold) }
         routes.add(api.upgradeResume) { _, _ in try await self.upgrade(.resume) }
 
-        routes.add(api.keyring) { _ in try await self.keyRing() }
-        routes.add(api.keyringInstall) { request, _ in try await self.change(.install(material: request.key)) }
-        routes.add(api.keyringUse) { key, _ in try await self.change(.use(id: key.id, force: key.force == true)) }
-        routes.add(api.keyringRemove) { key, _ in try await self.change(.remove(id: key.id, force: key.force == true)) }
-        routes.add(api.keyringExport) { _, _ in try await self.exportKey() }
+        let keyDesk = KeyRingDesk(node: node)
+        routes.add(api.keyring) { _ in try await keyDesk.keyRing() }
+        routes.add(api.keyringInstall) { request, _ in try await keyDesk.change(.install(material: request.key)) }
+        routes.add(api.keyringUse) { key, _ in try await keyDesk.change(.use(id: key.id, force: key.force == true)) }
+        routes.add(api.keyringRemove) { key, _ in
+            try await keyDesk.change(.remove(id: key.id, force: key.force == true))
+        }
+        routes.add(api.keyringExport) { _, _ in try await keyDesk.exportKey() }
 
         routes.add(api.apps) { _ in try await self.applications() }
         routes.add(api.appsAdd) { request, _ in try await self.change(.add, request) }
