@@ -180,9 +180,11 @@ class PageTest(Visits):
         self.assertEqual(page.count("#application-prefixes, #application-key"), 0)
         page.sign_in(token)
         page.shows("#application-prefixes", "user")
+        page.shows("#applications", "tenant:shop")
+        self.assertNotIn("tenant", page.text("#memory, #traffic").lower())
         self.assertNotIn("post", page.text("#application-prefixes"))
         page.shows("#applications .chart .whole")
-        page.shows("#applications [data-id='row shop']", "100 % flushed")
+        page.shows("#applications [data-id='row shop']", "% flushed")
         page.press("#application-key input", "cart:7")
         page.shows("#application-key .reason", "flush_all of shop from web1 by shop")
         page.check("application")
@@ -217,7 +219,8 @@ class PageTest(Visits):
         self.assertEqual(page.run("return document.images.length"), 0)
         page.check("markup")
 
-        page.press("#tenants [data-act=flush]")
+        page.press("#applications [value=shop]")
+        page.press("#applications [data-act=flush]")
         page.press("#confirmation", "shop")
         page.shows("#act", "The items were flushed")
         page.shows("#events", "flush shop by token admin")
@@ -238,7 +241,8 @@ class PageTest(Visits):
         page.check("sign-in")
         page.type(token + ENTER)
 
-        page.press("[data-act=flush]")
+        page.press("#memory [data-act=flush]")
+        self.assertEqual(page.count("header [data-act]"), 0)
         page.press("#confirmation", "sho")
         self.assertEqual(page.count("#act .main:disabled"), 1)
         self.assertEqual(talk.get("user:42"), "hello")
@@ -444,7 +448,7 @@ class MadeUpPageTest(Visits):
 
         rank(names, 10)
         self.assertEqual(listed(), names[:8])
-        page.shows("#applications td", "75 % too large")
+        page.shows("#applications td", "7.5 % too large")
         page.press("[data-do=choose-application]")
         page.shows("#application-hosts", "all 50 hosts")
         page.shows("#application-events", f"{MARKUP} (3 times)")
@@ -471,6 +475,30 @@ class MadeUpPageTest(Visits):
         page.click("[data-do=filter-applications]")
         page.type("APP42")
         self.assertEqual(listed(), ["app42"])
+
+    @support.long
+    def test_page_shows_an_unhealthy_application_and_counts_connections_at_gateways_apart(self) -> None:
+        page, name = self.page, self.overview["status"]["node"]
+        figures = {"connections": 9, "items": 1, "bytes": 1, "hostNames": ["web1"], "missReasons": {"unknown": 180}}
+        figures |= {"rates": self.RATES | {"hitRatio": 0.98}}
+        figures |= {"hosts": [{"name": "web1", "connections": 9, "rates": self.RATES}]}
+        faults = [{"tenant": "shop", "cause": "lost_host", "hosts": ["web2"]}]
+        rows = [figures | {"name": "shop", "faults": faults}, figures | {"name": "blog"}]
+        page.answer(tenants={"tenants": rows, "missingMembers": []}, history={"samples": []})
+        page.answer(events={"events": [], "changes": []})
+        status = self.overview["status"] | {"warnings": ["application shop has lost web2"]}
+        status["health"] = {"level": "ok", "sentence": "healthy", "losses": 1}
+        node = {"name": name, "silent": False, "rates": self.RATES, "connections": 212, "gatewayConnections": 200}
+        page.tell(overview=self.overview | {"unixMilliseconds": (self.NOW + 10) * 1000, "status": status, "nodes": [node]})
+        page.shows("#verdict .banner.warn .warning", "shop has lost web2")
+        page.shows("#applications [data-id='row shop']", "lost host: web2")
+        self.assertEqual(page.each("[data-do=choose-application]", "one.value"), ["shop", "blog"])
+        for width in page.each("#applications .stack rect", "+one.getAttribute('width')"):
+            self.assertAlmostEqual(width, 0.02)
+        self.assertEqual(page.texts("#nodes .totals [data-id^=connections] dd"), ["12", "200"])
+        page.press("#applications [value=shop]")
+        page.shows("#application-hosts .warn", "web2")
+        page.check("unhealthy-application")
 
     @support.long
     def test_page_shows_disk_tiers_only_where_there_are_some(self) -> None:

@@ -1,6 +1,5 @@
 // Signing in and out.
 
-import {actButton} from './acts.js';
 import {ask, dropToken, keepToken} from './api.js';
 import {byId, html, on, onSubmit, show} from './dom.js';
 import {connect} from './live.js';
@@ -18,7 +17,6 @@ export function showAccess() {
   const {access} = state, inOrOut = {'data-id': 'door'};  // one element for both buttons, so that it keeps the focus
   show(byId('access'), access && [
     html('span.soft', visitor(access)),
-    actButton('flush'),
     access.who ? button('sign-out', 'Sign out', inOrOut)
       : access.tokens && button('sign-in', 'Sign in', inOrOut),
   ]);

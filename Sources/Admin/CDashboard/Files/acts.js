@@ -21,7 +21,7 @@ const titleOf = (act, target) => `${ACTS[act].verb} ${target ? printable(target,
 
 // No button is shown to users who lack the role.
 export const actButton = (act, target) => may(ACTS[act].role)
-  && button('act', `${ACTS[act].verb} …`, {'data-act': act, 'data-target': target,
+  && button('act', `${target ? ACTS[act].verb : titleOf(act)} …`, {'data-act': act, 'data-target': target,
     'aria-label': titleOf(act, target), disabled: Boolean(state.lost)});
 
 const isReady = ({preview, typed, isSent}) =>

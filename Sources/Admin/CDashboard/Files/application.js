@@ -5,8 +5,8 @@ import {html, on} from './dom.js';
 import {eventList, withEvents} from './events.js';
 import {TYPING_MILLISECONDS, placeView} from './key.js';
 import {requests} from './members.js';
-import {memoryReport} from './memory.js';
-import {missList} from './misses.js';
+import {memoryReport, ownerOf, reservationTable, unread} from './memory.js';
+import {missList, reasonWords} from './misses.js';
 import {heading, more, note, problem, row, table} from './parts.js';
 import {state, update} from './state.js';
 import {DAY, HOUR, MINUTE, spanOf, spanTitle, timeline} from './timeline.js';
@@ -31,15 +31,17 @@ export function closeDetails() {
   for (const resource of [hostsOf, historyOf, eventsOf, inspect]) resource(false);
 }
 
+const hostCell = ({name, address, fault}) => html('span', {title: printable(listed(name, address)), class: fault && 'warn'},
+  fault && '▲ ', printable(name), fault && html('small', reasonWords(fault.cause)));
+
 const HOST_COLUMNS = [
-  {title: 'host', cell: ({name, address}) => html('span', {title: printable(listed(name, address))}, printable(name)),
-    kind: 'key'},
+  {title: 'host', cell: hostCell, kind: 'key'},
   {title: 'gateway', cell: ({version}) => printable(version ?? '–', 20), kind: 'roomy'},
   {title: 'conns', cell: host => whole(host.connections)},
   {title: 'req/s', cell: host => amount(requests(host.rates))},
-  {title: 'hits', cell: host => ratio(host.rates.hitRatio)},
-  {title: 'p99', cell: host => latency(host.rates.p99), kind: 'roomy'},
-  {title: 'errors/s', cell: host => amount(host.rates.errors), kind: 'roomy'},
+  {title: 'hits', cell: host => ratio(host.rates?.hitRatio)},
+  {title: 'p99', cell: host => latency(host.rates?.p99), kind: 'roomy'},
+  {title: 'errors/s', cell: host => amount(host.rates?.errors), kind: 'roomy'},
 ];
 const PREFIX_COLUMNS = [
   {title: 'prefix', cell: ({name}) => html('code', {title: printable(name)}, printable(name, 60)), kind: 'key'},
@@ -60,9 +62,17 @@ function listView(title, list, view, emptyText, failure) {
     list && (list.length ? view(state.open[id] ? list : list.slice(0, ROWS_MAX)) : note(emptyText)));
 }
 
+// Unhealthy hosts come first. A lost one has no statistics, but keeps its row.
+function withFaults({hosts = [], faults = []} = {}) {
+  const lost = faults.find(({cause}) => cause === 'lost_host')?.hosts ?? [];
+  return [...lost.map(name => ({name})), ...hosts.filter(({name}) => !lost.includes(name))]
+    .map(host => ({...host, fault: faults.find(fault => fault.hosts.includes(host.name))}))
+    .sort((one, other) => Number(!one.fault) - Number(!other.fault));
+}
+
 function hostsView(tenant) {
   const {report, failure} = hostsOf({tenant}, round());
-  const hosts = report && (report.tenants[0]?.hosts ?? []);
+  const hosts = report && withFaults(report.tenants[0]);
   return listView('Hosts', hosts, rowsView(HOST_COLUMNS), 'No client is connected.', failure);
 }
 
@@ -99,9 +109,12 @@ export function detailsView(application) {
   const {name: tenant, connections, items} = application, {keys} = state.access;
   const {report, failure} = eventsOf({tenant}, round());
   const events = report && withEvents([], report);
+  const {tenants = [], reservations = []} = memoryReport().report ?? {};
+  const stored = tenants.find(({name}) => name === tenant);
   return [
-    html('div.summary', note(listed(counted(connections, 'connection'), `${amount(items)} items incl. replicas`)),
-      missList(application)),
+    html('div.summary', note(listed(counted(connections, 'connection'), `${amount(items)} items incl. replicas`,
+      stored && `${unread(stored)} of the bytes never read`)), missList(application)),
+    reservationTable(reservations.filter(one => ownerOf(one) === tenant)),
     chartsView(application, events ?? []),
     html('div.lists', hostsView(tenant), keys && prefixesView(tenant),
       listView('Events', events, eventList, 'No events yet.', failure),

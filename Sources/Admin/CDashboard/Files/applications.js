@@ -5,14 +5,14 @@ import {onDemand} from './api.js';
 import {closeDetails, detailsView, round} from './application.js';
 import {byId, html, on, show} from './dom.js';
 import {requests} from './members.js';
-import {missCell} from './misses.js';
+import {missCell, reasonWords} from './misses.js';
 import {bar, button, facts, heading, more, note, problem, row, table} from './parts.js';
 import {state} from './state.js';
 import {ago, amount, bytes, latency, printable, ratio, whole} from './words.js';
 
 const ROWS_MAX = 8;
 
-// The rows are in descending order of one of these, and otherwise by name.
+// Unhealthy applications come first. Then the rows are in descending order of one of these, and otherwise by name.
 const ORDERS = {
   requests: one => requests(one.rates),
   misses: ({rates}) => rates.reads * (1 - (rates.hitRatio ?? 1)),
@@ -28,8 +28,14 @@ let known = {tenants: [], missingMembers: []};
 // `chosen` is the name of the open application. Meanwhile the rows keep their `places`, so that its details do not jump.
 let chosen, places = new Map(), order = 'requests', filter = '';
 
-const nameCell = ({name}) => button('choose-application', html('strong', printable(name, 40)),
-  {class: 'plain', value: name, title: printable(name), 'aria-expanded': `${name === chosen}`});
+const faultNote = ({cause, hosts}) => html('small.warn.fault',
+  `▲ ${reasonWords(cause)}: ${printable(hosts[0], 30)}`, hosts.length > 1 && ' and others');
+
+const nameCell = ({name, faults = []}) => [
+  button('choose-application', html('strong', printable(name, 40)),
+    {class: 'plain', value: name, title: printable(name), 'aria-expanded': `${name === chosen}`}),
+  faults.map(faultNote),
+];
 
 const memoryCell = ({bytes: used, reservedBytes: reserved}) => !reserved ? bytes(used)
   : [bar(Math.min(1, used / reserved), 'used share of the reservation'), ` ${bytes(used)} of ${bytes(reserved)}`];
@@ -59,7 +65,8 @@ const details = application => html('tr.details', {'data-id': `details ${applica
 function sorted() {
   const value = ORDERS[order], place = ({name}) => chosen ? places.get(name) ?? places.size : 0;
   const all = [...known.tenants].sort((one, other) =>
-    place(one) - place(other) || value(other) - value(one) || BY_NAME.compare(one.name, other.name));
+    place(one) - place(other) || Number(!one.faults) - Number(!other.faults) || value(other) - value(one)
+    || BY_NAME.compare(one.name, other.name));
   places = new Map(all.map(({name}, index) => [name, index]));
   return all;
 }

@@ -1,5 +1,6 @@
 // What fills the cache, and the hit ratio at other capacities.
 
+import {actButton} from './acts.js';
 import {onDemand} from './api.js';
 import {byId, html, show, svg} from './dom.js';
 import {bar, heading, more, note, problem, row, table} from './parts.js';
@@ -17,13 +18,15 @@ const latest = onDemand('memory');
 // The report is refreshed with each traffic report, which needs the same permission.
 export const memoryReport = () => latest(state.traffic && {}, state.traffic);
 
-function groups(title, rows, total) {
+export const unread = group => percent(group.bytes ? group.unreadBytes / group.bytes : undefined);
+
+function prefixTable(rows, total) {
   const columns = [
-    {title, cell: groupCell, kind: 'key'},
+    {title: 'prefix', cell: groupCell, kind: 'key'},
     {title: 'bytes', cell: group => bytes(group.bytes)},
     {cell: group => total.bytes && bar(group.bytes / total.bytes, 'share of the bytes'), kind: 'wide'},
     {title: 'items', cell: group => amount(group.items), kind: 'roomy'},
-    {title: 'never read', cell: group => percent(group.bytes ? group.unreadBytes / group.bytes : undefined)},
+    {title: 'never read', cell: unread},
     {title: 'hits', cell: group => ratio(hitRatio(group)), kind: 'roomy'},
   ];
   const shown = rows.filter((group, index) => state.open.memory || group.isRest || index < ROWS_MAX);
@@ -31,7 +34,10 @@ function groups(title, rows, total) {
     row(columns, group, {'data-id': JSON.stringify([group.tenant, group.name])})));
 }
 
-function reserved(rows) {
+// The application that a reservation belongs to, if any. Its details show the reservation.
+export const ownerOf = ({name}) => name.match(/^(?:tenant|sessions):(.*)/)?.[1];
+
+export function reservationTable(rows) {
   const columns = [
     {title: 'reservation', cell: one => printable(one.name), kind: 'key'},
     {title: 'reserved', cell: one => bytes(one.reservedBytes)},
@@ -39,7 +45,7 @@ function reserved(rows) {
     {title: 'used', cell: one => bytes(one.usedBytes)},
     {title: 'evicts at age', cell: one => duration(one.evictionAgeSeconds)},
   ];
-  return table(columns, rows.map(one => row(columns, one, {'data-id': `reservation ${one.name}`})));
+  return rows.length && table(columns, rows.map(one => row(columns, one, {'data-id': `reservation ${one.name}`})));
 }
 
 function compression({total, plainBytes, compressedBytes}) {
@@ -50,15 +56,14 @@ function compression({total, plainBytes, compressedBytes}) {
 }
 
 function contents(report) {
-  const {total, splitPrefixes: prefixes = report.prefixes, other, tenants, onDisk, missingMembers} = report;
+  const {total, splitPrefixes: prefixes = report.prefixes, other, reservations = [], onDisk, missingMembers} = report;
   const size = group => `${amount(group.items)} items in ${bytes(group.bytes)}`;
   return [
     note(listed(`${size(total)}, without replicas`, onDisk.items && `${size(onDisk)} on disk`)),
     missingMembers.length
       && html('p.warn', `No report from ${printable(missingMembers.join(', '))}: the figures are extrapolated.`),
-    groups('prefix', other.items ? [...prefixes, {...other, isRest: true}] : prefixes, total),
-    groups('tenant', tenants, total),
-    report.reservations && reserved(report.reservations),
+    prefixTable(other.items ? [...prefixes, {...other, isRest: true}] : prefixes, total),
+    reservationTable(reservations.filter(one => !ownerOf(one))),
     total.bytes && note(compression(report)),
   ];
 }
@@ -93,10 +98,10 @@ const prediction = report => !report.curve.length ? note('Warming up: too few re
 
 export function showMemory() {
   const {report, failure} = memoryReport();
-  const isLong = report && Math.max((report.splitPrefixes ?? report.prefixes).length, report.tenants.length) > ROWS_MAX;
+  const isLong = report && (report.splitPrefixes ?? report.prefixes).length > ROWS_MAX;
   byId('memory').hidden = !report && !failure;
   show(byId('memory'),
     html('section.card', heading('Hit ratio by capacity'), report && prediction(report)),
     html('section.card', heading('What fills the memory', isLong && more('memory', 'all rows')), problem(failure),
-      report && contents(report)));
+      report && contents(report), actButton('flush')));
 }

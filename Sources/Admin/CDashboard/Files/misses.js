@@ -9,15 +9,15 @@ const COLOURS = new Map(Object.entries(
 
 export const reasonWords = reason => printable(reason.replaceAll('_', ' '), 20);
 
-// The most frequent reason first.
-function reasonsOf({missReasons = {}}) {
+// The most frequent reason first. A share is of all reads.
+function reasonsOf({missReasons = {}, rates}) {
   const pairs = Object.entries(missReasons).sort(([, one], [, other]) => other - one);
-  const total = sum(pairs, ([, rate]) => rate);
+  const total = sum(pairs, ([, rate]) => rate), missed = 1 - (rates.hitRatio ?? 1);
   return pairs.map(([name, rate]) =>
-    ({words: reasonWords(name), rate, share: rate / total, colour: COLOURS.get(name) ?? 'grey'}));
+    ({words: reasonWords(name), rate, share: missed * rate / total, colour: COLOURS.get(name) ?? 'grey'}));
 }
 
-// A stacked bar, and the most frequent reason in words.
+// A stacked bar that is as long as the share of reads that miss, and the most frequent reason in words.
 export function missCell(application) {
   const reasons = reasonsOf(application), said = reasons.map(({share, words}) => `${percent(share)} ${words}`);
   if (!reasons.length) return '–';

@@ -13,6 +13,7 @@ const ROWS_MAX = 10;
 let chosen;
 
 const memory = node => `${bytes(node.bytes)} of ${bytes(node.memory)}`;
+const ownConnections = ({connections, gatewayConnections = 0}) => connections && connections - gatewayConnections;
 const diskUse = disk => `${bytes(disk.bytes)} of ${bytes(disk.size)}`;
 
 const nameCell = node => button('choose', nameTag(node),
@@ -37,7 +38,7 @@ const FIGURES = [
   {title: 'hits', cell: node => ratio(node.rates?.hitRatio)},
   {title: 'p99', cell: node => latency(node.rates?.p99), kind: 'wide'},
   {title: 'cpu', cell: node => percent(node.rates?.processor), kind: 'wider'},
-  {title: 'clients', cell: node => whole(node.connections), kind: 'wider'},
+  {title: 'clients', cell: node => whole(ownConnections(node)), kind: 'wider'},
   {title: 'uptime', cell: whilePresent(node => duration(node.uptimeSeconds)), kind: 'wider'},
 ];
 const DISK = {title: 'disk', cell: whilePresent(diskCell), kind: 'wide left'};
@@ -73,12 +74,14 @@ const details = node => html('tr.details', {'data-id': 'details'}, html('td', {c
 function totals(all) {
   const {total} = state.overview, present = all.filter(node => !node.isAway);
   const silent = present.filter(node => node.silent).length;
+  const atGateways = sum(present, node => node.silent ? 0 : node.gatewayConnections);
   const disks = present.map(node => node.diskTier).filter(Boolean);
   return facts('totals', [
     ['memory', memory({bytes: sum(present, node => node.bytes), memory: sum(present, node => node.memory)})],
     ['disk', disks.length > 0 && diskUse({bytes: sum(disks, disk => disk.bytes), size: sum(disks, disk => disk.size)})],
     ['items incl. replicas', amount(sum(present, node => node.items))],
-    ['connections', whole(sum(present, node => node.silent ? 0 : node.connections))],
+    ['connections', whole(sum(present, node => node.silent ? 0 : ownConnections(node)))],
+    ['connections at gateways', atGateways && whole(atGateways)],
     ['cpu', total ? `${total.processor.toFixed(2)} cores` : '–'],
     ['errors/s', amount(total?.errors)],
     ['saved by near caches', total?.nearSavedBytes >= 0 && `${bytes(total.nearSavedBytes)}/s`],

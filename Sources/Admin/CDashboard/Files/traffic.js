@@ -1,6 +1,5 @@
-// Hot keys, prefixes and tenants.
+// Hot keys and prefixes.
 
-import {actButton} from './acts.js';
 import {onDemand} from './api.js';
 import {byId, html, show} from './dom.js';
 import {requests} from './members.js';
@@ -27,14 +26,13 @@ const KEY_COLUMNS = [
   {title: 'writes/s', cell: key => amount(key.writes)},
   {...BYTES, kind: 'roomy'},
 ];
-const groupColumns = title => [
-  {title, cell: groupCell, kind: 'key'},
+const PREFIX_COLUMNS = [
+  {title: 'prefix', cell: groupCell, kind: 'key'},
   {title: 'req/s', cell: group => amount(requests(group))},
   {title: 'hits', cell: group => ratio(hitRatio(group))},
   {cell: group => group.reads && bar(hitRatio(group), 'hits'), kind: 'roomy'},
   {...BYTES, kind: 'roomy'},
 ];
-const FLUSH = {cell: tenant => actButton('flush', tenant.name)};
 
 const prefixesOf = ({prefixes, other}) => requests(other) ? [...prefixes, {...other, isRest: true}] : prefixes;
 
@@ -47,18 +45,15 @@ function cards(all) {
     return html('section.card', {id}, heading(`${title}, last minute`, more(id, label)), problem(failure),
       rows.length ? table(columns, rows) : note('None in the sampled requests.'));
   }
-  const tenantColumns = [...groupColumns('tenant'), ...may('admin') ? [FLUSH] : []];
   return [
     card('hot', 'Hot keys', 'more keys', KEY_COLUMNS, report => report.hotKeys),
-    card('prefixes', 'Prefixes', 'all prefixes', groupColumns('prefix'), prefixesOf),
-    state.traffic.tenants.length
-      && card('tenants', 'Tenants', 'all tenants', tenantColumns, one => one.tenants),
+    card('prefixes', 'Prefixes', 'all prefixes', PREFIX_COLUMNS, prefixesOf),
   ];
 }
 
 export function showTraffic() {
   const {access, traffic, open} = state;
-  const all = allTraffic(traffic && (open.hot || open.prefixes || open.tenants) && {}, traffic);
+  const all = allTraffic(traffic && (open.hot || open.prefixes) && {}, traffic);
   show(byId('traffic'), traffic && cards(all), !access.keys
     && html('p.card.soft', 'Keys and prefixes are shown on loopback only, unless you sign in.'));
 }

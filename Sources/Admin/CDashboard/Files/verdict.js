@@ -24,15 +24,15 @@ const withCommands = text =>
 
 function verdict({level, sentence, reason, reserve, advice}, warnings = []) {
   const [tone, sign] = (!isOld() && LOOKS[level]) || ['soft', '?'];
-  return html('section.card.banner', {class: tone},
-    html('strong.level', html('span', {'aria-hidden': 'true'}, sign, ' '), isOld() ? `was ${level}` : level),
+  const others = warnings.filter(warning => warning !== `${reason}; ${advice}`);
+  return html('section.card.banner', {class: tone === 'good' && others.length ? 'warn' : tone},
+    html('strong.level', {class: tone}, html('span', {'aria-hidden': 'true'}, sign, ' '), isOld() ? `was ${level}` : level),
     html('div',
       html('p.sentence', withCommands(sentence)),
       reason && html('p', {'data-id': 'reason'}, withCommands(reason)),
       reserve && note('Failure tolerance: ', withCommands(reserve)),
       advice && html('p', {'data-id': 'advice'}, html('strong', 'Action: '), withCommands(advice)),
-      warnings.filter(warning => warning !== `${reason}; ${advice}`)
-        .map(warning => note('Warning: ', withCommands(warning)))));
+      others.map(warning => html('p.warning', html('strong.warn', '▲ Warning: '), withCommands(warning)))));
 }
 
 const notice = (tone, sentence, detail) =>
