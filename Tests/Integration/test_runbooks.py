@@ -24,6 +24,7 @@ from runbook import Runbook
 from support import NetworkTest, reports
 from test_disks import SmallDisks
 from test_tls import Authority
+from test_users import Talk, edit
 from watched import WatchedTest, flood, repeating, settings_file, shoppers, traffic
 
 # One pattern per runbook command, for the part of its output that matters. Numbers and times vary between runs; the
@@ -41,6 +42,7 @@ ESSENTIALS = {
     "HengeFalseMisses": (r"reads\s+miss\s+on\s+n1", r'"outage"} [1-9]', r"down +n[23]"),
     "HengeDeletesDropped": (r"dropped\s+on\s+n1", r"dropped_deletes_total [1-9]", r"buffer-memory.*4MiB"),
     "HengeClientsRefused": (r"closed\s+on\s+n1", r"rejected_total [1-9]", r"max_connections 20$"),
+    "HengeApplicationUnhealthy": (r"blog\s+has\s+refused\s+logins", r"^127\.0\.0\.1 ", r'"refused_logins"} 1'),
     "HengeOpenMissesOverflow": (r"overflows\s+on\s+n1", r"dropped_total [1-9]", r" 0\.0 ?%.* page$"),
     "HengeHitRatioFell": (r" 0\.0 ?%.* cart$", r"no item", r"evicted_total 0"),
     "HengeEvictsYoungItems": (r"\dM +report$", r'le="300"} [1-9]', r"memory.*16MiB"),
@@ -126,6 +128,22 @@ class GatewayFaultTest(FaultTest):
         gateway = Gateway(cluster, arguments=("--gateway-key-file", str(key), "--cluster-name", "shop"))
         with gateway, shoppers(gateway):
             self.follow("HengeGatewayErrors")
+        self.assert_alerts_end()
+
+
+class ApplicationFaultTest(FaultTest):
+    @support.long
+    def test_runbook_of_a_deploy_with_a_wrong_password(self) -> None:
+        users = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-users-"))) / "users"
+        edit(users, "add", "blog", "--tenant", "blog")
+        node = self.watch(3, arguments=("--users-file", str(users))).node("n1")
+
+        def log_in(_: int) -> None:
+            with contextlib.closing(Talk(node.client)) as talk:
+                talk.log_in("blog", "outdated")
+
+        with repeating(log_in, 0.5):
+            self.follow("HengeApplicationUnhealthy")
         self.assert_alerts_end()
 
 

@@ -182,6 +182,17 @@ groups:
           summary: "{{ $labels.node }}{{ $labels.gateway }} in {{ $labels.cluster }} refuses client connections"
           runbook_url: file:///usr/share/henge/runbooks/HengeClientsRefused.md
 
+      # Every node reports the whole cluster. The range bridges the pauses of a client that retries seldom.
+      - alert: HengeApplicationUnhealthy
+        expr: |
+          max by (job, cluster, tenant, cause) (
+            max_over_time(henge_tenant_unhealthy[1m]) * on (job, instance) group_left (cluster) henge_node_info) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "the application {{ $labels.tenant }} in {{ $labels.cluster }} is unhealthy: {{ $labels.cause }}"
+          runbook_url: file:///usr/share/henge/runbooks/HengeApplicationUnhealthy.md
+
       - alert: HengeOpenMissesOverflow
         expr: |
           rate(henge_cache_aside_open_misses_dropped_total[5m])

@@ -467,6 +467,25 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeClientsRefused.md
       - {alertname: HengeClientsRefused, eval_time: 20m}
 
+  - name: HengeApplicationUnhealthy fires once per application and cause, but not for one mistyped password
+    interval: 1m
+    input_series:
+      - *n1
+      - *n2
+      - {series: 'henge_tenant_unhealthy{job="henge", instance="a", tenant="api", cause="refused_logins"}', values: 0 1 0x30}
+      - {series: 'henge_tenant_unhealthy{job="henge", instance="a", tenant="blog", cause="lost_host"}', values: 0x9 1x9 0x10}
+      - {series: 'henge_tenant_unhealthy{job="henge", instance="b", tenant="blog", cause="lost_host"}', values: 0x9 1x9 0x10}
+    alert_rule_test:
+      - {alertname: HengeApplicationUnhealthy, eval_time: 4m}
+      - alertname: HengeApplicationUnhealthy
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: henge, cluster: shop, tenant: blog, cause: lost_host}
+            exp_annotations:
+              summary: "the application blog in shop is unhealthy: lost_host"
+              runbook_url: file:///usr/share/henge/runbooks/HengeApplicationUnhealthy.md
+      - {alertname: HengeApplicationUnhealthy, eval_time: 22m}
+
   - name: HengeOpenMissesOverflow fires for a node and for a gateway, but not for one burst
     interval: 1m
     input_series:
