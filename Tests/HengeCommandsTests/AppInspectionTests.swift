@@ -60,6 +60,15 @@ extension ScriptedNode {
         #expect(lines.contains { $0 == "misses expired 4/s, evicted 3/s" })
     }
 
+    @Test func `a lost host is a warning, and keeps its row`() {
+        var shop = TenantList.Tenant(name: "shop")
+        shop.faults = [TenantFault(tenant: "shop", cause: .lostHost, hosts: ["web2"])]
+        let lines = TenantText.lines(shop, columns: 120).map(\.text)
+        #expect(lines[0].contains("unhealthy"))
+        #expect(lines.contains { $0.hasPrefix("warning: application shop has lost web2") })
+        #expect(lines.last?.hasPrefix("web2") == true)
+    }
+
     @Test func `keys follows the cursor over an empty page, and keeps each key on one line`() async throws {
         #expect(try await output(of: "keys shop").text == "k?1\nk?3\n")
         #expect(try await output(of: "keys shop -o json").text.hasPrefix(#"{"bytes":5,"key":"k\n1"}"#))

@@ -35,6 +35,16 @@ import Testing
         return view.lines(report, size: size).map(\.text)
     }
 
+    @Test func `a node's connections leave out those of its gateways`() {
+        var (statistics, gateways) = (sampleStatistics("n1"), StatisticsReport.Gateways())
+        gateways.connections = 700
+        statistics.gateways = gateways
+        var report = self.report(nodes: 2)
+        report.overview.nodes = [OverviewReport.Node(name: "n1", statistics: statistics)]
+        let cells = TopList(.nodes, of: report, order: .name, filter: "").rows[0].cells
+        #expect(cells.contains("212"), "\(cells)")
+    }
+
     @Test func `with a hundred nodes, 80 by 24 has some of everything, and trouble first`() {
         let lines = screen(report(nodes: 100))
         #expect(lines[0] == "ok: all well" && lines[7].hasPrefix("n100        down (12 s old)"), "\(lines)")

@@ -21,7 +21,7 @@ class RefusalTest(HotRestarts):
         self.assertIn("too large", self.talk(server.client).set("key", "x" * 3000))
         for _ in range(20):
             self.enterContext(socket.create_connection(server.client, 5))
-        soon("the warning", lambda: warns(cluster, "n1", "connections were refused"))
+        soon("the warning", lambda: warns(cluster, "n1", f"{server.name} in the last minute"))
         for remedy in ("raise client.max-connections", "raise store.max-item-size"):
             soon(f"one line with '{remedy}'", lambda remedy=remedy: server.log.read_text().count(remedy) == 1)
 
