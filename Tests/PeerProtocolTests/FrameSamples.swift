@@ -257,7 +257,9 @@ enum FrameSamples {
         all += localReads(&random)
         var question = ByteBuffer()
         var update = ByteBuffer()
-        TopologyRequest(knownVersion: random.next()).append(to: &question)
+        var asked = TopologyRequest(knownVersion: random.next())
+        asked.takesTenantSettings = asked.knownVersion.isMultiple(of: 2)
+        asked.append(to: &question)
         topology(&random).append(to: &update)
         all += [question.array(), update.array()]
         var summary = GatewayNews.Summary(name: "web1", version: "0.7.0", phase: .started)

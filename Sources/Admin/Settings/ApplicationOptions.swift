@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// Reads the values of `--sessions` and `--reserve` of `henge app`.
+/// Reads the values of `--sessions`, `--cache-aside` and `--reserve` of `henge app`.
 package enum ApplicationOptions {
     /// `all`, `default`, or prefixes as in `sessions.prefixes`.
     package static func sessions(_ text: String) throws(SettingsError) -> TenantSessions {
@@ -12,8 +12,19 @@ package enum ApplicationOptions {
         else {
             throw SettingsError("--sessions: write 'all', 'default', or key prefixes separated by commas")
         }
-        try PrefixAdvice.check(sessions: prefixes)
+        try PrefixAdvice.check(prefixes)
         return .prefixes(SessionPrefixes(prefixes))
+    }
+
+    /// `default` for none, or prefixes as in `cache-aside.prefixes`.
+    package static func cacheAside(_ text: String) throws(SettingsError) -> [String] {
+        let prefixes = try SettingValue.text(text).asPrefixes()
+        if prefixes == ["default"] { return [] }
+        guard !prefixes.isEmpty, !prefixes.contains(where: PrefixAdvice.isSwitch) else {
+            throw SettingsError("--cache-aside: write '*', 'default', or key prefixes separated by commas")
+        }
+        try PrefixAdvice.check(prefixes, of: "cache-aside")
+        return prefixes
     }
 
     /// A percentage in tenths; 0 for `default`.

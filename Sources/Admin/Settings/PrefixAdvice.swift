@@ -18,18 +18,18 @@ package enum PrefixAdvice {
             }
         }
         if settings.holdOffMilliseconds > 0, !settings.isProtecting {
-            warnings.append("cache-aside.hold-off is set, but no keys are protected: set cache-aside.prefixes")
+            warnings.append("cache-aside.hold-off is set, but no keys are protected unless an application has --cache-aside: set cache-aside.prefixes")
         }
         if !settings.exceptions.isEmpty, !settings.isOn {
-            warnings.append("cache-aside.except has no effect alone: set cache-aside.prefixes or cache-aside.observe")
+            warnings.append("cache-aside.except has no effect alone: set cache-aside.prefixes, cache-aside.observe or an application's --cache-aside")
         }
         return warnings
     }
 
-    static func check(sessions prefixes: [String]) throws(SettingsError) {
+    static func check(_ prefixes: [String], of kind: String = "sessions") throws(SettingsError) {
         for prefix in prefixes {
             guard let remedy = remedy(for: prefix) else { continue }
-            throw SettingsError("'\(prefix)' is not a prefix of sessions: \(remedy)")
+            throw SettingsError("'\(prefix)' is not a prefix of \(kind): \(remedy)")
         }
     }
 

@@ -225,7 +225,7 @@ package enum SettingValue: Hashable, Sendable {
                 "'*' is not a prefix of sessions: name their keys, or set cluster.after-outage to keep to spare all items"
             )
         }
-        try PrefixAdvice.check(sessions: prefixes)
+        try PrefixAdvice.check(prefixes)
         return SessionPrefixes(prefixes)
     }
 

@@ -86,7 +86,9 @@ package struct ControlPlane: ~Copyable {
 
     /// Applies new settings, also to members that are already absent.
     package mutating func adopt(_ settings: ChangeableSettings) {
+        let cacheAside = cluster.cacheAside
         cluster.adopt(settings)
+        if cluster.cacheAside != cacheAside { publisher.invalidate() }
         reporter.adopt(settings)
         ticks.requestWork()
     }

@@ -2,8 +2,18 @@ import ClusterCore
 
 /// Finds the configured cache-aside prefix of a key.
 struct KeyPrefixes: Equatable {
-    /// Longest first, with the one for all keys at the end.
-    let names: [String]
+    /// An application's own prefixes, which come before the others.
+    private struct Tenant: Equatable {
+        let number: UInt32
+        let prefixes: KeyPrefixes
+        /// Where they begin in `names`; nil if they are exceptions.
+        let firstName: Int?
+    }
+
+    /// Longest first, with the one for all keys at the end. Those of applications follow, as in `page: (shop)`.
+    private(set) var names: [String]
+    /// Sorted by number.
+    private var tenants: [Tenant] = []
     /// For each exception and then each name: its length, then its bytes.
     private let bytes: [UInt8]
     private let exceptionCount: Int
@@ -13,11 +23,31 @@ struct KeyPrefixes: Equatable {
 
     init(protectedBy topology: Topology) {
         self.init(topology.cacheAside.prefixes, except: topology.cacheAside.exceptions, sessions: topology.sessions)
+        for tenant in topology.cacheAside.tenants {
+            let own = KeyPrefixes(tenant.prefixes, except: topology.cacheAside.exceptions, sessions: sessions)
+            add(own, of: tenant.name, firstName: names.count)
+            names += own.names.map { "\($0) (\(tenant.name))" }
+        }
+    }
+
+    /// Protected keys are not observed.
+    init(observedBy settings: CacheAsideSettings, sessions: SessionPrefixes) {
+        self.init(settings.observed, except: settings.prefixes + settings.exceptions, sessions: sessions)
+        for tenant in settings.tenants {
+            add(KeyPrefixes(tenant.prefixes, sessions: sessions), of: tenant.name, firstName: nil)
+        }
+    }
+
+    private mutating func add(_ prefixes: KeyPrefixes, of name: String, firstName: Int?) {
+        let tenant = Tenant(number: StoredKey.number(ofTenant: name), prefixes: prefixes, firstName: firstName)
+        let place = tenants.partitionPoint { $0.number < tenant.number }
+        tenants.insert(tenant, at: place)
     }
 
     init(_ prefixes: [String], except exceptions: [String] = [], sessions: SessionPrefixes = .empty) {
         func pattern(_ name: String) -> [UInt8] { name == CacheAsideSettings.allKeys ? [] : Array(name.utf8) }
-        names = prefixes.filter { $0.utf8.count <= StoredKey.bytesMax }.sorted { pattern($0).count > pattern($1).count }
+        let names = prefixes.filter { $0.utf8.count <= StoredKey.bytesMax }.sorted { pattern($0).count > pattern($1).count }
+        self.names = names
         exceptionCount = exceptions.count
         bytes = (exceptions + names).map(pattern).flatMap { [UInt8($0.count)] + $0 }
         self.sessions = sessions
@@ -29,6 +59,15 @@ struct KeyPrefixes: Equatable {
     ///
     /// - Parameter stored: the key in its stored form (`StoredKey`).
     func index(of stored: UnsafeRawBufferPointer) -> Int? {
+        if !tenants.isEmpty {
+            let number = StoredKey.tenant(of: stored)
+            let place = tenants.partitionPoint { $0.number < number }
+            if place < tenants.count, tenants[place].number == number,
+                let own = tenants[place].prefixes.index(of: stored)
+            {
+                return tenants[place].firstName.map { $0 + own }
+            }
+        }
         guard let index = longestMatch(StoredKey.shown(stored)) else { return nil }
         return !namesSessions[index] && sessions.matches(stored) ? nil : index
     }

@@ -77,6 +77,7 @@ extension Administration {
         (report.allSessions, report.sessionPrefixes) = (
             record.options.sessions == .all, record.options.sessions.prefixes
         )
+        if !record.options.cacheAside.isEmpty { report.cacheAside = record.options.cacheAside }
         // A disk tier suspends all reservations. A witness has no store that would show it.
         guard nodeSettings.isWitness || node.shared.reservationReports.count > 0 else { return report }
         func share(_ keys: Reservation.Keys) -> Double? {
@@ -102,6 +103,7 @@ extension Administration {
             }
         do throws(SettingsError) {
             if let text = request.sessions { change.sessions = try ApplicationOptions.sessions(text) }
+            if let text = request.cacheAside { change.cacheAside = try ApplicationOptions.cacheAside(text) }
             if let text = request.reserve { change.permille = try ApplicationOptions.permille(text) }
         } catch {
             throw .malformed(error.description)

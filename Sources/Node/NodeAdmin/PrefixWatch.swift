@@ -115,10 +115,11 @@ final class PrefixWatch: Sendable {
         return exceptions.filter { !matched.contains($0) }
     }
 
-    /// `*` is left out, because longer prefixes may take all of its keys.
+    /// `*` is left out, also an application's, because longer prefixes may take all of its keys.
     private var unusedHere: [String] {
         let (protected, observed) = (shared.cacheAsideReports, shared.observationReports)
         let all = Set(protected.map(\.prefix) + observed.map(\.prefix))
-        return all.subtracting(Self.used(protected, observed) + [CacheAsideSettings.allKeys]).sorted()
+        return all.subtracting(Self.used(protected, observed)).sorted()
+            .filter { String($0.prefix { $0 != " " }) != CacheAsideSettings.allKeys }
     }
 }

@@ -6,6 +6,8 @@ package struct TopologyRequest: Hashable, Sendable {
     package var knownVersion: UInt64
     /// Nil if the gateway has had no requests since the last one.
     package var report: GatewayReport?
+    /// Whether the gateway can decode the applications' cache-aside prefixes, and sessions without cache-aside.
+    package var takesTenantSettings = false
 
     package init(knownVersion: UInt64) { self.knownVersion = knownVersion }
 
@@ -13,6 +15,7 @@ package struct TopologyRequest: Hashable, Sendable {
         let start = Frame.begin(.topologyRequest, in: &buffer)
         buffer.appendInteger(knownVersion)
         report?.append(to: &buffer)
+        if takesTenantSettings { buffer.append(1 as UInt8) }
         Frame.endFields(start, in: &buffer)
         Frame.end(start, in: &buffer)
     }
@@ -22,6 +25,7 @@ package struct TopologyRequest: Hashable, Sendable {
         var fields = try reader.fields()
         knownVersion = try fields.integer()
         if fields.remaining >= GatewayReport.encodedBytes { report = try GatewayReport(&fields) }
+        takesTenantSettings = fields.remaining > 0
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
 }
@@ -72,7 +76,7 @@ package struct TopologyUpdate: Hashable, Sendable {
     package var nodes: [Node] = []
     /// The cluster's settings. They travel with `nodes`.
     package var cacheAside = CacheAsideSettings()
-    /// The keys that cache-aside leaves out. They travel with `cacheAside`.
+    /// The keys that cache-aside leaves out, and whose ids `watch` masks. They travel with `nodes`.
     package var sessions = SessionPrefixes.empty
     /// See `Topology.failoverMillisecondsMax`. It travels with `nodes`.
     package var failoverMillisecondsMax: UInt32?
@@ -98,7 +102,8 @@ package struct TopologyUpdate: Hashable, Sendable {
         buffer.append(UInt8(ownerCount))
         buffer.appendInteger(UInt16(nodes.count))
         let width = owners.isEmpty && !routes.isEmpty ? 0 : ownerCount
-        buffer.append(!cacheAside.isOn ? 0 : sessions.isEmpty ? 1 : 2)
+        let lists: UInt8 = sessions.isEmpty ? (cacheAside.isOn ? 1 : 0) : (cacheAside.isOn ? 2 : 3)
+        buffer.append(lists)
         buffer.append(width > 0 ? 1 : 0)
         if let failoverMillisecondsMax {
             buffer.appendInteger(failoverMillisecondsMax)
@@ -112,10 +117,8 @@ package struct TopologyUpdate: Hashable, Sendable {
             for text in [node.name, node.cluster.description, node.zone] { buffer.appendShortText(text) }
             buffer.append(node.readsReplicas ? 1 : 0)
         }
-        if cacheAside.isOn {
-            cacheAside.append(to: &buffer)
-            if !sessions.isEmpty { sessions.append(to: &buffer) }
-        }
+        if cacheAside.isOn { cacheAside.append(to: &buffer) }
+        if !sessions.isEmpty { sessions.append(to: &buffer) }
         var next = 0
         for (index, route) in routes.enumerated() {
             buffer.appendVarint(UInt32(route.slice - next))
@@ -152,10 +155,9 @@ package struct TopologyUpdate: Hashable, Sendable {
                 )
             )
         }
-        if case let lists = try fields.integer(UInt8.self), lists != 0 {
-            cacheAside = try CacheAsideSettings(&reader)
-            if lists > 1 { sessions = try SessionPrefixes(&reader) }
-        }
+        let lists = try fields.integer(UInt8.self)
+        if lists == 1 || lists == 2 { cacheAside = try CacheAsideSettings(&reader) }
+        if lists > 1 { sessions = try SessionPrefixes(&reader) }
         let width = try fields.integer(UInt8.self) == 0 ? 0 : ownerCount
         if fields.remaining >= 4 { failoverMillisecondsMax = try fields.integer() }
         if fields.remaining >= 8 { capacityBytes = try fields.integer() }

@@ -105,4 +105,20 @@ import Testing
         try run(milliseconds: 200)
         #expect(follower.condition == .following && !follower.topology.isCutOff)
     }
+
+    @Test func `only a gateway that asks gets the applications' prefixes, and sessions without cache-aside`() throws {
+        let (protecting, sessions) = (CacheAsideSettings().withShop(["*"]), SessionPrefixes(["sid:"]))
+        for settings in [protecting, CacheAsideSettings()] {
+            node.adopt(settings, sessions: sessions)
+            try run(milliseconds: 300)
+            #expect(follower.topology.cacheAside == settings && follower.topology.sessions == sessions)
+
+            node.turn.removeAll()
+            feed.serve(TopologyRequest(knownVersion: 0), link: 2, node.plane.topology, &node.turn)
+            let (_, body, _) = try #require(try Frame.next(in: node.turn.bytes.bytes))
+            let update = try TopologyUpdate(body)
+            #expect(!update.nodes.isEmpty && !update.cacheAside.isOn && update.sessions.isEmpty)
+            node.turn.removeAll()
+        }
+    }
 }

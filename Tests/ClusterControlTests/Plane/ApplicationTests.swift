@@ -159,4 +159,16 @@ import Testing
         let after = counts()
         #expect(before == [[2], []] && after == [0])
     }
+
+    @Test func `cache-aside prefixes are stored with the record, and are refused if all keys are sessions`() throws {
+        var change = ApplicationChange(.set, "shop")
+        change.cacheAside = ["*", "page:"]
+        let record = try change.record(in: ApplicationList([Self.shop]), reservations: Reservations(), unixMilliseconds: 9)
+        let list = ApplicationList([record])
+        #expect(ApplicationList(encoded: list.encoded)?.cacheAside.map(\.prefixes) == [["*", "page:"]])
+        var other = ApplicationChange(.set, "shop")
+        other.sessions = .all
+        let refused = try? other.record(in: list, reservations: Reservations(), unixMilliseconds: 10)
+        #expect(refused == nil)
+    }
 }

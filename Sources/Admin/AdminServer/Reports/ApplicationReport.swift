@@ -17,6 +17,8 @@ package struct ApplicationReport: Codable, Hashable, Sendable {
     /// Whether all its keys are sessions, or else its own prefixes of sessions.
     package var allSessions = false
     package var sessionPrefixes: [String] = []
+    /// What it protects beyond `cache-aside.prefixes`; nil if nothing.
+    package var cacheAside: [String]?
     /// Its parts of the memory from 0 to 1, for its sessions and for its other items; nil if it has none.
     package var share: Double?
     package var sessionShare: Double?

@@ -274,8 +274,8 @@ package struct AdminAPI: Sendable {
     package let appsSet = Post<ApplicationRequest, ApplicationOutcome>(
         "/v1/apps/set",
         .admin,
-        #"Changes an application: {"name":"NAME","sessions":"all","reserve":"20%"}."#,
-        fields: ["name", "sessions", "reserve", "dryRun"],
+        #"Changes an application: {"name":"NAME","sessions":"sid:","cacheAside":"*","reserve":"20%"}."#,
+        fields: ["name", "sessions", "cacheAside", "reserve", "dryRun"],
         seconds: 60
     )
     package let appsRemove = Post<ApplicationRequest, ApplicationOutcome>(

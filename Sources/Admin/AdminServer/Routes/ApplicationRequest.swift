@@ -13,6 +13,7 @@ package struct ApplicationRequest: Codable, Hashable, Sendable {
     package var name: String
     /// As the options of `henge app set`; nil keeps the present value.
     package var sessions: String?
+    package var cacheAside: String?
     package var reserve: String?
     /// For an addition: its lines of a users file and of a gateways file, and the port of its gateways.
     package var user: String?

@@ -17,6 +17,12 @@ struct AppOptions: ParsableArguments {
     ) var sessions: [String] = []
     @Option(
         help: ArgumentHelp(
+            "protect these of its keys from stale sets and stampedes: prefixes separated by commas, '*' for all, or 'default' for only cache-aside.prefixes; repeats add up",
+            valueName: "PREFIXES"
+        )
+    ) var cacheAside: [String] = []
+    @Option(
+        help: ArgumentHelp(
             "reserve this much of the memory, such as 20%; 'default' for an even share",
             valueName: "SHARE"
         )
@@ -29,6 +35,8 @@ struct AppOptions: ParsableArguments {
         _ = (try sessions.map(ApplicationOptions.sessions), try reserve.map(ApplicationOptions.permille))
         var request = ApplicationRequest(name: name)
         (request.sessions, request.reserve) = (sessions, reserve)
+        if !cacheAside.isEmpty { request.cacheAside = cacheAside.joined(separator: ",") }
+        _ = try request.cacheAside.map(ApplicationOptions.cacheAside)
         return request
     }
 }
@@ -152,7 +160,7 @@ struct AppAdd: ContextCommand {
 struct AppSet: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Change an application's sessions or its reserved memory.",
+        abstract: "Change an application's sessions, cache-aside prefixes or reserved memory.",
         discussion: """
             Use '--sessions all' if the application stores only sessions, and their keys have no common prefix. Its items \
             then outlast the flush after an outage, so it must not cache database rows.
@@ -164,8 +172,8 @@ struct AppSet: ContextCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = try options.request()
-        guard request.sessions != nil || request.reserve != nil else {
-            throw CommandError(.usage, "nothing to change: pass --sessions or --reserve")
+        guard request.sessions != nil || request.cacheAside != nil || request.reserve != nil else {
+            throw CommandError(.usage, "nothing to change: pass --sessions, --cache-aside or --reserve")
         }
         let outcome = try await client.admin(in: context).post(api.appsSet, request)
         let report = outcome.application

@@ -25,14 +25,18 @@ struct AppList: ContextCommand {
         func percent(_ share: Double?) -> String {
             share.flatMap { Int(exactly: ($0 * Double(Reservation.whole)).rounded()) }.map(Reservation.percent) ?? "-"
         }
-        var table = TextTable(["NAME", "STATE", "PORT", "SHARE", "SESSION SHARE", "SESSIONS"], fit: .sentences)
+        let hasCacheAside = applications.contains { $0.cacheAside != nil }
+        var head = ["NAME", "STATE", "PORT", "SHARE", "SESSION SHARE"]
+        if hasCacheAside { head.append("CACHE-ASIDE") }
+        var table = TextTable(head + ["SESSIONS"], fit: .sentences)
         for each in applications {
             let prefixes = each.sessionPrefixes.isEmpty ? "default" : each.sessionPrefixes.joined(separator: ", ")
-            table.add([
+            var cells: [String] = [
                 each.name, each.state.rawValue, each.port.map { "\($0)" } ?? "-",
                 percent(each.share) + (each.reserved ? " reserved" : ""), percent(each.sessionShare),
-                each.allSessions ? "all" : prefixes,
-            ])
+            ]
+            if hasCacheAside { cells.append(each.cacheAside?.joined(separator: ",") ?? "default") }
+            table.add(cells + [each.allSessions ? "all" : prefixes])
         }
         return table
     }

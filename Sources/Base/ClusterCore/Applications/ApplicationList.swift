@@ -113,6 +113,12 @@ package struct ApplicationList: Hashable, Sendable {
             .map { SessionPrefixes.Tenant(number: StoredKey.number(ofTenant: $0.name), sessions: $0.options.sessions) }
     }
 
+    /// The applications' own cache-aside prefixes.
+    package var cacheAside: [CacheAsideSettings.Tenant] {
+        records.filter { !$0.options.cacheAside.isEmpty }
+            .map { CacheAsideSettings.Tenant(name: $0.name, prefixes: $0.options.cacheAside) }
+    }
+
     // MARK: The encoding: a count of four bytes, the records, and perhaps `began`, a count and the credentials
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {

@@ -20,6 +20,11 @@ package struct ApplicationRecord: Hashable, Sendable {
         /// Its reserved memory in tenths of a percent; 0 for a default share.
         package var permille = 0
         package var sessions = TenantSessions.prefixes(.empty)
+        /// What it protects beyond `cache-aside.prefixes`, sorted. Any prefix needs cluster version 7.
+        package var cacheAside: [String] = []
+
+        /// Set in the encoded `permille` if `cacheAside` follows the sessions.
+        fileprivate static let cacheAsideBit: UInt16 = 0x8000
 
         package init() {}
     }
@@ -143,8 +148,10 @@ package struct ApplicationRecord: Hashable, Sendable {
         (optionsRevision, flushDue, flushed) = (try reader.stamp(), try reader.stamp(), try reader.stamp())
         port = try reader.integer()
         access = Access(users: try lines(), gatewayKeys: try lines())
-        options.permille = Int(try reader.integer(UInt16.self))
+        let share = try reader.integer(UInt16.self)
+        options.permille = Int(share & ~Options.cacheAsideBit)
         options.sessions = try TenantSessions(&reader)
+        if share >= Options.cacheAsideBit { options.cacheAside = try reader.prefixes() }
         guard Self.problem(name: name) == nil else { throw MalformedBytes() }
         clearIfRemoved()
     }
@@ -170,8 +177,9 @@ extension ApplicationRecord.Access {
 extension ApplicationRecord.Options {
     fileprivate var bytes: [UInt8] {
         var buffer = ByteBuffer()
-        buffer.appendInteger(UInt16(permille))
+        buffer.appendInteger(UInt16(permille) | (cacheAside.isEmpty ? 0 : Self.cacheAsideBit))
         sessions.append(to: &buffer)
+        if !cacheAside.isEmpty { buffer.append(prefixes: cacheAside) }
         return buffer.array()
     }
 }

@@ -1,5 +1,11 @@
 /// Which keys hold values that applications derive from elsewhere, and how their refills are protected.
 package struct CacheAsideSettings: Hashable, Sendable {
+    /// The prefixes that are protected in one application only.
+    package struct Tenant: Hashable, Sendable {
+        package let name: String
+        package let prefixes: [String]
+    }
+
     /// The prefix that stands for all keys.
     package static let allKeys = "*"
     package static let waitMillisecondsRange: ClosedRange<UInt64> = 0...5000
@@ -8,6 +14,8 @@ package struct CacheAsideSettings: Hashable, Sendable {
     /// These limits apply to each list. They bound the size of node reports and the number of time series.
     package static let prefixesMax = 64
     package static let prefixBytesMax = 250
+    /// The same for the prefixes of all applications together.
+    package static let tenantPrefixesMax = 256
     /// The rendered fragments of Django and Rails. The encoding leaves this list out, so another default needs a new
     /// cluster version.
     package static let standardNoWaitPrefixes = ["template.cache.", "views/"]
@@ -26,6 +34,8 @@ package struct CacheAsideSettings: Hashable, Sendable {
     package var observed: [String]
     /// Reads of protected keys with these prefixes never wait. They match at a key's start or after a colon.
     package var noWaitPrefixes: [String]
+    /// From the application list. Only a topology has them, never the settings in the cluster log.
+    package private(set) var tenants: [Tenant] = []
 
     package init(
         prefixes: [String] = [],
@@ -48,7 +58,23 @@ package struct CacheAsideSettings: Hashable, Sendable {
     /// Whether any keys are protected or observed.
     package var isOn: Bool { isProtecting || !observed.isEmpty }
 
-    package var isProtecting: Bool { !prefixes.isEmpty }
+    package var isProtecting: Bool { !prefixes.isEmpty || !tenants.isEmpty }
+
+    /// The cluster's settings with the applications' prefixes.
+    ///
+    /// - Parameter own: the node's settings. They give the times and exceptions while the cluster's are off, and so have none.
+    package func adding(_ tenants: [Tenant], own: CacheAsideSettings) -> CacheAsideSettings {
+        guard !tenants.isEmpty else { return self }
+        var settings = isOn ? self : own
+        (settings.prefixes, settings.observed, settings.tenants) = (prefixes, observed, tenants)
+        return settings.normalized
+    }
+
+    package var withoutTenants: CacheAsideSettings {
+        var settings = self
+        settings.tenants = []
+        return settings.normalized
+    }
 
     /// The form that nodes compare: the lists are sorted and distinct, and nothing else matters while it is off.
     package var normalized: CacheAsideSettings {
@@ -91,6 +117,8 @@ extension CacheAsideSettings {
     /// Set in the count of `prefixes` if the hold-off and the other lists follow them, and in the count of `observed`
     /// if `noWaitPrefixes` follow those.
     private static let extendedBit: UInt8 = 0x80
+    /// Set in the wait if `tenants` follow it.
+    private static let tenantsBit: UInt16 = 0x8000
 
     private var isExtended: Bool {
         holdOffMilliseconds > 0 || !exceptions.isEmpty || !observed.isEmpty || hasOwnNoWaitPrefixes
@@ -99,7 +127,13 @@ extension CacheAsideSettings {
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         self.init()
-        waitMilliseconds = UInt64(try reader.integer(UInt16.self))
+        let wait = try reader.integer(UInt16.self)
+        waitMilliseconds = UInt64(wait & ~Self.tenantsBit)
+        if wait >= Self.tenantsBit {
+            for _ in 0..<(try reader.integer(UInt16.self)) {
+                tenants.append(Tenant(name: try reader.shortText(), prefixes: try reader.prefixes()))
+            }
+        }
         windowMilliseconds = UInt64(try reader.integer(UInt32.self))
         let count = try reader.integer(UInt8.self)
         let hasExtension = count & Self.extendedBit != 0
@@ -122,7 +156,12 @@ extension CacheAsideSettings {
 
     /// Call it only for settings that are on. Every format leaves them out otherwise.
     package func append(to buffer: inout ByteBuffer) {
-        buffer.appendInteger(UInt16(waitMilliseconds))
+        buffer.appendInteger(UInt16(waitMilliseconds) | (tenants.isEmpty ? 0 : Self.tenantsBit))
+        if !tenants.isEmpty { buffer.appendInteger(UInt16(tenants.count)) }
+        for tenant in tenants {
+            buffer.appendShortText(tenant.name)
+            buffer.append(prefixes: tenant.prefixes)
+        }
         buffer.appendInteger(UInt32(windowMilliseconds))
         buffer.append(UInt8(prefixes.count) | (isExtended ? Self.extendedBit : 0))
         for prefix in prefixes { buffer.appendShortText(prefix) }
@@ -137,6 +176,7 @@ extension CacheAsideSettings {
         if hasOwnNoWaitPrefixes { append(noWaitPrefixes) }
     }
 
+    /// Without `tenants`.
     var encodedBytes: Int {
         let fixed: Int = 2 + 4 + 1
         let extended: Int = (isExtended ? 4 + 1 + 1 : 0) + (hasOwnNoWaitPrefixes ? 1 : 0)
@@ -149,5 +189,21 @@ extension CacheAsideSettings {
             && Self.holdOffMillisecondsRange.contains(holdOffMilliseconds)
             && lists.allSatisfy { $0.count <= Self.prefixesMax }
             && lists.joined().allSatisfy { (1...Self.prefixBytesMax).contains($0.utf8.count) }
+    }
+}
+
+// An application's prefixes: a count of one byte, then each with a length of one byte.
+
+extension ByteReader {
+    mutating func prefixes() throws(MalformedBytes) -> [String] {
+        let count = try integer(UInt8.self)
+        return try SessionPrefixes.list(count: count, &self)
+    }
+}
+
+extension ByteBuffer {
+    mutating func append(prefixes: [String]) {
+        append(UInt8(prefixes.count))
+        for prefix in prefixes { appendShortText(prefix) }
     }
 }

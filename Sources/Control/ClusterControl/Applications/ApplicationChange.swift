@@ -13,6 +13,7 @@ package struct ApplicationChange: Hashable, Sendable {
     /// Nil keeps an option as it is.
     package var permille: Int?
     package var sessions: TenantSessions?
+    package var cacheAside: [String]?
 
     package init(_ action: Action, _ name: String) { (self.action, self.name) = (action, name) }
 
@@ -41,6 +42,10 @@ package struct ApplicationChange: Hashable, Sendable {
         }
         var options = record.options
         (options.permille, options.sessions) = (permille ?? options.permille, sessions ?? options.sessions)
+        options.cacheAside = cacheAside ?? options.cacheAside
+        if options.sessions == .all, !options.cacheAside.isEmpty {
+            throw .application("cache-aside leaves sessions out: set either --sessions all or --cache-aside")
+        }
         record.set(options, unixMilliseconds: unixMilliseconds)
         try checkLimits(from: list, to: ApplicationList(list.records + [record]), reservations)
         return record
@@ -59,6 +64,10 @@ package struct ApplicationChange: Hashable, Sendable {
                 fewer or shorter ones, or put common ones into sessions.prefixes
                 """
             )
+        }
+        let protectedMax = CacheAsideSettings.tenantPrefixesMax
+        if cacheAside?.isEmpty == false, new.cacheAside.flatMap(\.prefixes).count > protectedMax {
+            throw .application("all applications together may have \(protectedMax) cache-aside prefixes: use fewer")
         }
         guard let permille, permille > 0 else { return }
         if reservations.permille(of: .tenant(name)) != nil {

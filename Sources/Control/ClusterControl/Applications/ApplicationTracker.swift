@@ -11,8 +11,9 @@ struct ApplicationTracker: Sendable {
     private static let proposalBytesMax = 128 * 1024
 
     private(set) var list: ApplicationList
-    /// The sessions of `list`.
+    /// The sessions and the cache-aside prefixes of `list`.
     private(set) var sessions: [SessionPrefixes.Tenant]
+    private(set) var cacheAside: [CacheAsideSettings.Tenant]
     /// The part of `list` that the log lacks.
     private(set) var unrecorded = ApplicationList()
     /// This node's changes of credentials that are not complete, and the wait for their confirmations.
@@ -30,7 +31,10 @@ struct ApplicationTracker: Sendable {
     private var isOutdated = true
 
     /// - Parameter stored: the copy on disk, which the shell enforces from its start.
-    init(stored: ApplicationList) { (list, published, sessions) = (stored, stored, stored.sessions) }
+    init(stored: ApplicationList) {
+        (list, published) = (stored, stored)
+        (sessions, cacheAside) = (stored.sessions, stored.cacheAside)
+    }
 
     /// Whether all workers and the gateways that they serve enforce `list`, and the disk has had it.
     var isApplied: Bool { appliedNumber == publishedNumber && published == list }
@@ -57,7 +61,7 @@ struct ApplicationTracker: Sendable {
         for record in list.records where record.isAdmitted != (before[record.name]?.isAdmitted == true) {
             call.effects.append(.log(.application(name: record.name, isAdmitted: record.isAdmitted)))
         }
-        (sessions, nextProposal) = (list.sessions, call.now.instant)
+        (sessions, cacheAside, nextProposal) = (list.sessions, list.cacheAside, call.now.instant)
         publishedNumber += 1
         call.effects.append(.useApplications(list, number: publishedNumber))
         return true

@@ -23,6 +23,11 @@ extension ClusterState {
     /// The cluster's `sessions.prefixes`, and the sessions of its applications.
     var sessions: SessionPrefixes { profiles.settings.sessions.adding(applications.sessions) }
 
+    /// The cluster's cache-aside settings, and the prefixes of its applications.
+    var cacheAside: CacheAsideSettings {
+        profiles.settings.cacheAside.adding(applications.cacheAside, own: configuration.changeable.cacheAside)
+    }
+
     /// Whether the node must not accept clients yet, because it may have missed a removal. The log records a new generation after
     /// all removals that have not waited for it.
     var awaitsApplications: Bool {
@@ -48,6 +53,9 @@ extension ClusterState {
         now: Now
     ) throws(AdminRefusal) -> ApplicationRecord {
         try requireQuorum(now)
+        if change.cacheAside?.isEmpty == false, log.table.version < .seventh {
+            throw .application("--cache-aside needs cluster version 7: run 'henge upgrade finalize' first")
+        }
         let (list, reserved) = (applications.list, profiles.settings.reservations)
         let record = try change.record(
             in: list,

@@ -122,7 +122,8 @@ extension ControlPlane {
             call.send(.checkpoint)
         case .pauseClients(let isLast): call.effects.append(.pauseClients(isLast: isLast))
         case .resumeClients: call.effects.append(.resumeClients)
-        case .restart: call.effects.append(.restart(KeptRoutes(log.table)))
+        case .restart:
+            call.effects.append(.restart(KeptRoutes(log.table, own: cluster.configuration.changeable.cacheAside)))
         case .stopServing(let isLeaving):
             carryOut(.stepBack, &call)
             withMembership(&call) { $0.announceEnd(isLeaving: isLeaving, now: $1, effects: &$2) }

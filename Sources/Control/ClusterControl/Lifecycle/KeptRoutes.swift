@@ -21,8 +21,10 @@ package struct KeptRoutes: Hashable, Sendable {
     /// Precedes `sessions`, which are left out if they are the default. No `CacheAsideSettings` begin with it.
     private static let sessionsMark = UInt16.max
 
-    init(_ table: SliceTable) {
-        cacheAside = table.profile?.settings.cacheAside ?? CacheAsideSettings()
+    /// - Parameter own: see `CacheAsideSettings.adding`.
+    init(_ table: SliceTable, own: CacheAsideSettings) {
+        let common = table.profile?.settings.cacheAside ?? CacheAsideSettings()
+        cacheAside = common.adding(table.applications.cacheAside, own: own)
         sessions = (table.profile?.settings.sessions ?? .standard).adding(table.applications.sessions)
         appliedIndex = table.appliedIndex
         var slots: [NodeSlot] = []

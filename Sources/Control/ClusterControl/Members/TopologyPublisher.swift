@@ -61,12 +61,11 @@ struct TopologyPublisher: Sendable {
     }
 
     init(_ cluster: borrowing ClusterState) {
-        let settings = cluster.profiles.settings
         self.init(
             own: PeerTable.ownNumber,
             version: cluster.clusterVersion,
             replicas: cluster.replicas,
-            cacheAside: settings.cacheAside,
+            cacheAside: cluster.cacheAside,
             sessions: cluster.sessions
         )
     }
@@ -173,9 +172,8 @@ struct TopologyPublisher: Sendable {
         guard nextDeadline <= call.now.instant else { return }
         clusterID = cluster.log.table.clusterID
         let before = (self.topology.cacheAside, self.topology.sessions)
-        let settings = cluster.profiles.settings
         // After a hot restart, the inherited settings hold until the log has caught up.
-        let (cacheAside, sessions) = keptIndex == nil ? (settings.cacheAside, cluster.sessions) : before
+        let (cacheAside, sessions) = keptIndex == nil ? (cluster.cacheAside, cluster.sessions) : before
         let topology = publish(
             peers: cluster.peers,
             ring: cluster.ring,

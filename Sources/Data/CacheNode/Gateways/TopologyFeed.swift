@@ -13,6 +13,8 @@ package struct TopologyFeed: Sendable {
     private var history = RouteHistory()
     /// Requests for the present version, oldest first; one for each link.
     private var waiting: [(link: UInt32, until: Instant)] = []
+    /// The links whose requests have `takesTenantSettings`.
+    private var tenantSettingsTakers: Set<UInt32> = []
 
     package var users = UserFeed()
 
@@ -28,6 +30,7 @@ package struct TopologyFeed: Sendable {
         _ turn: inout Turn
     ) {
         waiting.removeAll { $0.link == link }
+        if request.takesTenantSettings { tenantSettingsTakers.insert(link) }
         guard request.knownVersion == topology.version, topology === history.topology, turn.mayServe else {
             return respond(on: link, since: request.knownVersion, topology, &turn)
         }
@@ -37,6 +40,7 @@ package struct TopologyFeed: Sendable {
     /// The link is closed.
     package mutating func end(_ link: UInt32) {
         waiting.removeAll { $0.link == link }
+        tenantSettingsTakers.remove(link)
         users.end(link)
     }
 
@@ -64,6 +68,10 @@ package struct TopologyFeed: Sendable {
             if known != topology.version {
                 history.addChanges(since: known < topology.version ? known : 0, to: &update)
             }
+        }
+        if !tenantSettingsTakers.contains(link) {
+            update.cacheAside = update.cacheAside.withoutTenants
+            if !update.cacheAside.isOn { update.sessions = .empty }
         }
         turn.send(to: .link(link)) { update.append(to: &$0) }
     }

@@ -199,7 +199,9 @@ package struct TopologyFollower {
 
     private mutating func ask(_ known: UInt64, _ now: Instant, _ effects: inout [Effect]) {
         state = .asking(known: known, until: now.advanced(byMilliseconds: Self.responseMilliseconds))
-        effects.append(.send(TopologyRequest(knownVersion: known)))
+        var request = TopologyRequest(knownVersion: known)
+        request.takesTenantSettings = true
+        effects.append(.send(request))
     }
 
     private mutating func beginRound(_ now: Instant, _ effects: inout [Effect]) {

@@ -8,10 +8,13 @@ final class TextClient {
     private let session = ClientSession(token: -1, itemBytesMax: 1 << 20)
     private var input: [UInt8] = []
 
-    init(_ world: World, at process: Process, user: String? = nil, tenant: String? = nil) {
+    /// - Parameters:
+    ///   - tenant: the one that it administrates.
+    ///   - listener: the tenant of the listener at which it connects as an ordinary client.
+    init(_ world: World, at process: Process, user: String? = nil, tenant: String? = nil, listener: String? = nil) {
         (self.world, self.process) = (world, process)
         world.work(process, process.threads[1]) { plane, _ in
-            plane.open(session)
+            plane.open(session, tenant: listener.map(StoredKey.number(ofTenant:)) ?? 0)
             if let user { plane.open(session, certificate: user) }
             if let tenant { plane.open(session, administrating: tenant) }
         }

@@ -42,7 +42,7 @@ struct RefillObserver: ~Copyable {
     mutating func adopt(_ settings: CacheAsideSettings, sessions: SessionPrefixes) {
         guard exchange(&self.settings, with: settings) != settings || prefixes.sessions != sessions else { return }
         let before = statistics
-        prefixes = KeyPrefixes(settings.observed, except: settings.prefixes + settings.exceptions, sessions: sessions)
+        prefixes = KeyPrefixes(observedBy: settings, sessions: sessions)
         counts = prefixes.names.map { before[$0] ?? ObservedCounts() }
         misses.removeAll()
     }
