@@ -45,6 +45,30 @@ extension Bench {
         #expect(before == expected && after == expected && count == 0, "\(before), \(after)")
     }
 
+    @Test func `a shortened item keeps that reason through the sweep, unless it was written again`() {
+        var bench = Bench()
+        for key in ["a", "b"] {
+            _ = bench.answer(Request(.set, key, "v", expiry: 1005))
+            let hash = bench.hasher(Array(key.utf8))
+            bench.shard.removals.record(Removal(.shortened, at: 1005), hash: hash, tenant: 0)
+        }
+        _ = bench.answer(Request(.set, "b", "w", expiry: 1008))
+        let expected: [Removal?] = [Removal(.shortened, at: 1005), Removal(.expired, at: 1008)]
+        let before = ["a", "b"].map { bench.removal($0, at: 1_020_000) }
+        bench.sweep(at: 1_100_000)
+        let after = ["a", "b"].map { bench.removal($0, at: 1_200_000) }
+        #expect(before == expected && after == expected, "\(before), \(after)")
+    }
+
+    @Test(arguments: RemovalReason.allCases.filter { $0 != .unknown })
+    func `every reason is found with its time`(_ reason: RemovalReason) {
+        var bench = Bench()
+        let (removal, hash) = (Removal(reason, at: 1_800_000_000), bench.hasher(Array("a".utf8)))
+        bench.shard.removals.record(removal, hash: hash, tenant: 0)
+        let found = bench.removal("a", at: 1_800_000_009_000)
+        #expect(found == removal)
+    }
+
     @Test func `a key that was written again no longer has its earlier reason`() {
         var bench = Bench()
         _ = bench.answer(Request(.set, "a", "v", expiry: 1005))

@@ -58,6 +58,7 @@ enum Answer: Hashable {
             case .metaHit(let view, let facts): .metaHit(Entry(view), facts.withoutTime)
             case .miss: .miss
             case .stored(let unique, let valueBytes): .stored(unique, bytes: valueBytes)
+            case .limited, .droppedAdd: preconditionFailure("the store knows nothing of cache-aside")
             case .notStored: .notStored
             case .exists: .exists
             case .notFound: .notFound

@@ -69,6 +69,9 @@ extension Outcome {
         case .metaHit(let item, let facts): PeerReply.hit(ItemAttributes(item, facts: facts)).head
         case .miss: PeerReply.miss().head
         case .stored(let unique, let valueBytes): PeerReply.stored(unique: unique, valueBytes: valueBytes).head
+        case .limited(let unique, let valueBytes, let seconds):
+            PeerReply.stored(unique: unique, valueBytes: valueBytes).head.limited(toSeconds: seconds)
+        case .droppedAdd: PeerReply.notStored.head.limited(toSeconds: 0)
         case .notStored: PeerReply.notStored.head
         case .exists: PeerReply.exists.head
         case .notFound: PeerReply.notFound.head

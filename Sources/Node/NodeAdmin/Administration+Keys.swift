@@ -84,7 +84,10 @@ extension Administration {
             }
         }
         owner.removal = removal.map {
-            KeyReport.Removal(.init(rawValue: $0.reason.name), unixMilliseconds: UInt64($0.unixSeconds) * 1000)
+            KeyReport.Removal(.init(rawValue: $0.reason.kind.name), unixMilliseconds: UInt64($0.unixSeconds) * 1000)
+        }
+        if let reason = removal?.reason, reason != reason.kind {
+            owner.removal?.cause = KeyReport.Reason(rawValue: reason.name)
         }
         guard let item else { return }
         owner.item = KeyReport.Item(

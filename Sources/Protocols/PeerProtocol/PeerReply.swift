@@ -219,6 +219,16 @@ extension ReplyHead {
         return miss
     }
 
+    /// Of `stored` and `notStored`: the TTL to which cache-aside has cut the value's, 0 if it has dropped the value, and
+    /// otherwise nil. Only watchers are told.
+    package var limitSeconds: UInt32? { (status == .stored || status == .notStored) && flags != 0 ? flags - 1 : nil }
+
+    package func limited(toSeconds seconds: UInt32) -> ReplyHead {
+        var head = self
+        head.flags = seconds &+ 1
+        return head
+    }
+
     /// Of any successful reply to an `incr` or `decr`: the new value.
     @inlinable
     public var counterValue: UInt64 { number }

@@ -88,6 +88,11 @@ public enum Outcome {
     case miss
     /// The value is stored (or, with a past expiry, was stored and is gone): its CAS unique, and how long it is now.
     case stored(unique: UInt64, valueBytes: Int)
+    /// The store itself never returns these two. Cache-aside lets a value stay for only so many seconds; with 0, it has
+    /// dropped the value and deleted the key.
+    case limited(unique: UInt64, valueBytes: Int, seconds: UInt32)
+    /// Cache-aside has dropped an `add`.
+    case droppedAdd
     /// A condition of add, replace, append or prepend failed, or the joined value was too large.
     case notStored
     /// The item's CAS unique does not match.

@@ -26,7 +26,7 @@ import Testing
         cluster.request(0, .touch, keys[2], exptime: -1)
         #expect(try reasons(keys[0], cluster) == [.deleted, .deleted])
         #expect(try reasons(keys[1], cluster) == [.tooLarge, .tooLarge])
-        #expect(try reasons(keys[2], cluster) == [.expired, .expired])
+        #expect(try reasons(keys[2], cluster) == [.pastExpiry, .pastExpiry])
     }
 
     @Test(arguments: [RequestFrame.Verb.delete, .replace, .increment, .discard])
@@ -35,7 +35,7 @@ import Testing
         cluster.request(0, .set, keys[1], "a", exptime: -1)
         for key in keys.prefix(2) { cluster.request(0, verb, key, delta: 1) }
         #expect(try reasons(keys[0], cluster) == [nil, nil])
-        #expect(try reasons(keys[1], cluster) == [.expired, .expired])
+        #expect(try reasons(keys[1], cluster) == [.pastExpiry, .pastExpiry])
     }
 
     @Test func `an abandoned write that removes a newer item does not bring back an earlier reason`() throws {

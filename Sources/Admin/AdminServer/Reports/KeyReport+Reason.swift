@@ -12,6 +12,15 @@ extension KeyReport {
         fileprivate var explanation: String? {
             switch rawValue {
             case "expired": "The item reached its expiry time."
+            case "shortened":
+                "Cache-aside cut the item's TTL, because it was stored in a hold-off or may have been stale."
+            case "past_expiry":
+                """
+                A write had an expiry time in the past. The protocol reads a TTL above 30 days (2592000 s) as a Unix time, \
+                and a negative one as already expired.
+                """
+            case "dropped":
+                "Cache-aside dropped a refill, because the key was, or may have been, invalidated after the client's miss."
             case "evicted": "The item was evicted for lack of room."
             case "deleted": "A client deleted the item."
             case "flushed": "A flush removed the item."
@@ -25,6 +34,8 @@ extension KeyReport {
     /// The last removal of a key that a node remembers.
     package struct Removal: Codable, Hashable, Sendable {
         package var reason: Reason
+        /// Why an item has `expired` early: `shortened` or `past_expiry`.
+        package var cause: Reason?
         /// Rounded down to a second.
         package var unixMilliseconds: UInt64
 
@@ -52,6 +63,6 @@ extension KeyReport {
             return
         }
         (reason, removedUnixMilliseconds) = (removal.reason, removal.unixMilliseconds)
-        explanation = removal.reason.explanation
+        explanation = removal.cause?.explanation ?? removal.reason.explanation
     }
 }

@@ -25,8 +25,9 @@ struct KeyView: KeyCommand {
         discussion: """
             The command does not show the value and does not count as a read. An in-sync replica has every \
             acknowledged write, unless it has evicted the item. For a missing key, the command names the last removal \
-            that these nodes remember, and its time: expired, evicted, deleted, flushed or too_large. 'lost' says only \
-            that the key's slice restarted empty, and all else is 'unknown'.
+            that these nodes remember, and its time: expired, evicted, deleted, flushed, too_large, or dropped by \
+            cache-aside. 'lost' says only that the key's slice restarted empty, and all else is 'unknown'. A gateway \
+            answers for the tenants that its key may read.
             """
     )
 

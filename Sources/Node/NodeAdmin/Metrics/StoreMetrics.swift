@@ -91,7 +91,7 @@ enum StoreMetrics {
         let counts = shared.shards?.missCounts() ?? MissCounts()
         let tenants = [(key: 0, value: "")] + shared.knownTenants.sorted { $0.value < $1.value }
         return Series(by: "tenant", tenants, named: \.value) { tenant in
-            Series(by: "reason", RemovalReason.allCases, named: \.name) { counts[tenant.key, $0] }
+            Series(by: "reason", RemovalReason.kinds, named: \.name) { counts[tenant.key, $0] }
         }
     }
 

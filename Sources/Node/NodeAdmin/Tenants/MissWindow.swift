@@ -27,7 +27,7 @@ struct MissWindow: Sendable {
     func rates(of tenant: UInt32, counts: MissCounts, now: Instant) -> [String: Double] {
         let seconds = Double(max(1000, now.milliseconds(since: older.at))) / 1000
         var rates: [String: Double] = [:]
-        for reason in RemovalReason.allCases {
+        for reason in RemovalReason.kinds {
             let (before, after) = (older.counts[tenant, reason], counts[tenant, reason])
             if after > before { rates[reason.name] = Double(after - before) / seconds }
         }

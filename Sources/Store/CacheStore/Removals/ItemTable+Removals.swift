@@ -35,6 +35,8 @@ extension ItemTable {
     mutating func lastRemoval(_ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) -> Removal? {
         guard let record = item(hash, key) else { return removals.find(hash, now: now) }
         guard isDead(record, hash, now), case let death = death(of: record, hash, now) else { return nil }
+        let shortened = Removal(.shortened, at: death.unixSeconds)
+        if death.reason == .expired, removals.find(hash, now: now) == shortened { return shortened }
         return death.reason == .unknown ? nil : death
     }
 

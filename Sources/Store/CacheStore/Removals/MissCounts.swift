@@ -5,18 +5,18 @@ package struct MissCounts: Sendable {
     /// The misses of further tenants are not counted.
     static let tenantsMax = 1024
 
-    /// Sorted. `counts` has a row for each, indexed by the reason's raw value.
+    /// Sorted. `counts` has a row for each, indexed by the raw value of the reason's kind.
     private var tenants: [UInt32] = []
     private var counts: [SIMD8<UInt64>] = []
 
     package init() {}
 
     package subscript(tenant: UInt32, reason: RemovalReason) -> UInt64 {
-        tenants.firstIndex(of: tenant).map { counts[$0][Int(reason.rawValue)] } ?? 0
+        tenants.firstIndex(of: tenant).map { counts[$0][Int(reason.kind.rawValue)] } ?? 0
     }
 
     mutating func add(_ count: Int, tenant: UInt32, reason: RemovalReason) {
-        if let row = row(of: tenant) { counts[row][Int(reason.rawValue)] &+= UInt64(count) }
+        if let row = row(of: tenant) { counts[row][Int(reason.kind.rawValue)] &+= UInt64(count) }
     }
 
     package mutating func add(_ other: MissCounts) {

@@ -9,9 +9,26 @@ package enum RemovalReason: UInt8, CaseIterable, Sendable {
     case tooLarge
     /// The key's slice restarted empty. That says nothing about whether the key existed.
     case lost
+    /// Cache-aside did not store an outdated refill.
+    case dropped
+    /// The item reached an earlier expiry time that cache-aside had given it.
+    case shortened
+    /// A write had an expiry time that was over already.
+    case pastExpiry
+
+    /// The reasons by which misses are counted and reported.
+    package static var kinds: [RemovalReason] { allCases.filter { $0.kind == $0 } }
+
+    package var kind: RemovalReason { self == .shortened || self == .pastExpiry ? .expired : self }
 
     /// As reports and metrics spell it.
-    package var name: String { self == .tooLarge ? "too_large" : "\(self)" }
+    package var name: String {
+        switch self {
+        case .tooLarge: "too_large"
+        case .pastExpiry: "past_expiry"
+        default: "\(self)"
+        }
+    }
 }
 
 /// The last event that has left a key without an item.

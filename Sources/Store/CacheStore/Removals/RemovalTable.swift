@@ -8,6 +8,9 @@ package import ClusterCore
 //
 //     bits 63–40 fingerprint │ 39–33 tag of the tenant │ 32–30 reason │ 29–0 Unix seconds
 //
+// For the reasons from 7 on, the reason's bits are all set, and bits 29–28 have the excess. A shortened item gets its entry
+// when it is stored, with its expiry time.
+//
 // A new item erases its key's entry, so an entry is always about the key's last item. A node that may have missed writes
 // of a slice changes the slice's salt, after which the fingerprints of its entries no longer match.
 //
@@ -25,6 +28,7 @@ package struct RemovalTable: ~Copyable {
     private static let tagCount = 128
     private static let tagShift: UInt64 = 33
     private static let reasonShift: UInt64 = 30
+    private static let excessShift: UInt64 = 28
     private static let timeMask: UInt64 = 0x3fff_ffff
 
     private struct SliceNote {
@@ -79,7 +83,7 @@ package struct RemovalTable: ~Copyable {
     package mutating func record(_ removal: Removal, hash: UInt64, tenant: UInt32) {
         var step = step(hash, removal.reason)
         step.entry |= (UInt64(tenant) % UInt64(Self.tagCount)) << Self.tagShift
-        step.entry |= UInt64(removal.unixSeconds) & Self.timeMask
+        step.entry |= UInt64(removal.unixSeconds) & (removal.reason.rawValue < 7 ? Self.timeMask : Self.timeMask >> 2)
         isUsed = true
         enqueue(step)
     }
@@ -144,7 +148,9 @@ package struct RemovalTable: ~Copyable {
         let mixed = KeyHash.mix(hash)
         let index = Int(truncatingIfNeeded: ((mixed & 0xffff_ffff) &* UInt64(setCount)) &>> 32)
         let fingerprint = (mixed &>> 40 &+ UInt64(note(hash).salt)) &<< 40
-        return Step(set: words + index &* Self.ways, entry: fingerprint | UInt64(reason.rawValue) &<< Self.reasonShift)
+        let code = UInt64(min(reason.rawValue, 7))
+        let excess = (UInt64(reason.rawValue) &- code) &<< Self.excessShift
+        return Step(set: words + index &* Self.ways, entry: fingerprint | code &<< Self.reasonShift | excess)
     }
 
     private mutating func enqueue(_ step: Step) {
@@ -164,6 +170,11 @@ package struct RemovalTable: ~Copyable {
             let entry = found.map { set[$0] } ?? step.entry
             misses.add(step.missCount, tenant: step.tenant, reason: Self.reason(of: entry))
         } else if Self.reason(of: step.entry) != .unknown {
+            if let found, Self.reason(of: set[found]) == .shortened, Self.reason(of: step.entry) == .expired,
+                Self.seconds(from: set[found], to: step.entry) == 0
+            {
+                return
+            }
             let way = found ?? victim(for: step)
             if set[way] != 0 { tagCounts[Self.tag(of: set[way])] &-= 1 }
             (set + 1).update(from: set, count: way)
@@ -197,12 +208,14 @@ package struct RemovalTable: ~Copyable {
     private static func tag(of entry: UInt64) -> Int { Int(truncatingIfNeeded: entry &>> tagShift) & (tagCount - 1) }
 
     private static func reason(of entry: UInt64) -> RemovalReason {
-        RemovalReason(rawValue: UInt8(truncatingIfNeeded: entry &>> reasonShift) & 7) ?? .unknown
+        let code = UInt8(truncatingIfNeeded: entry &>> reasonShift) & 7
+        let excess: UInt8 = code < 7 ? 0 : UInt8(truncatingIfNeeded: entry &>> excessShift) & 3
+        return RemovalReason(rawValue: code &+ excess) ?? .unknown
     }
 
-    /// The difference of two times of which only the lowest 30 bits count. It is right within 17 years.
+    /// The difference of two times of which only the lowest 28 bits count. It is right within four years.
     private static func seconds(from start: UInt64, to end: UInt64) -> Int64 {
-        Int64(truncatingIfNeeded: (end &- start) &<< 34) &>> 34
+        Int64(truncatingIfNeeded: (end &- start) &<< 36) &>> 36
     }
 
     // MARK: Hot restarts

@@ -124,7 +124,8 @@ final class RemovalCheck {
         // A set that was refused has no acknowledgement.
         let mayBeRefused = stores.contains { $0.isLarge && $0.acknowledged == .max }
         switch removal.reason {
-        case .unknown: return false
+        // Cache-aside protects no register.
+        case .unknown, .dropped, .shortened: return false
         case .deleted:
             let deletes = writes.filter { $0.isDelete && findsItem($0) }
             return deletes.contains { mayActInSpan($0) || mayActInOtherFork($0) }
@@ -133,7 +134,7 @@ final class RemovalCheck {
             // A replica gives up an item that its disk has lost if the primary no longer has that version.
             let mayBeLostOnDisk = world.options.load.disk != nil && !stores.isEmpty
             return evictedAt[hash] ?? .max <= span.upperBound || mayBeRefused || mayBeLostOnDisk
-        case .expired:
+        case .expired, .pastExpiry:
             // Only a clock that is wrong by more than an hour reaches the expiry that a touch has given.
             if leads.most - leads.least > 3_600_000, !stores.isEmpty { return true }
             return stores.contains { write in

@@ -557,6 +557,6 @@ struct ShardFeatures: ~Copyable {
 extension RequestFrame {
     /// The outcome of a kept delete that spares a newer item, or of an outdated refill.
     var outcomeOfSkippedWrite: Outcome {
-        isKeptDelete ? .exists : verb == .add ? .notStored : .stored(unique: 0, valueBytes: value.count)
+        isKeptDelete ? .exists : verb == .add ? .droppedAdd : .stored(unique: 0, valueBytes: value.count)
     }
 }

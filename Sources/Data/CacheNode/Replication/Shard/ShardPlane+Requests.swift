@@ -23,6 +23,7 @@ extension ShardPlane {
             return .awaitsHolders(until: until)
         }
         var operation = frame.operation(hash: hash, now: now)
+        let askedExpiry = operation.expiry
         switch features.willWrite(&operation, of: frame, slice, &core, &turn) {
         case .proceed: break
         case .later: return postpone(hash, from: peer, turn.now)
@@ -31,7 +32,9 @@ extension ShardPlane {
             // The first attempt's version is not recorded. This reply waits until the replicas have all of the slice's.
             reply.head.version = core.store.row(slice.number).pointee.newest
             return primary.repeatReply(reply, slice, origin, &turn)
-        case .skip: return primary.answer(frame.outcomeOfSkippedWrite, to: frame, hash: hash, origin, &core, &turn)
+        case .skip:
+            if frame.verb == .add { WriteRemovals.recordDroppedAdd(operation, &core, now) }
+            return primary.answer(frame.outcomeOfSkippedWrite, to: frame, hash: hash, origin, &core, &turn)
         }
         let version = primary.stamp(slice, core, now)
         let base = frame.isJoin ? JoinBase(of: frame, hash: hash, slice, core, now) : nil
@@ -41,11 +44,17 @@ extension ShardPlane {
         var write = PrimarySide.Write(hash: hash, version: version, change: change, origin: origin, coordinator: peer)
         write.base = base
         if change != .none { turn.writtenVersion = version }
+        var outcome = frame.omittingKnownValue(decided)
         if case .removed = change {
             write.removal = WriteRemovals.reason(of: frame, operation, decided, core, now)
             WriteRemovals.record(write.removal, hash: hash, key: frame.key, version: version, &core, now)
+            if write.removal == .dropped, case .stored(let unique, let valueBytes) = decided {
+                outcome = .limited(unique: unique, valueBytes: valueBytes, seconds: 0)
+            }
+        } else if operation.expiry != askedExpiry, change != .none {
+            outcome = WriteRemovals.recordShortened(operation, outcome, &core, now)
         }
-        return primary.replicate(write, of: frame, for: gateway, frame.omittingKnownValue(decided), &core, &turn)
+        return primary.replicate(write, of: frame, for: gateway, outcome, &core, &turn)
     }
 
     /// Returns nil if the read has to be executed as a write, or this node does not serve it.

@@ -20,10 +20,36 @@ enum WriteRemovals {
         case .notFound where core.configuration.rules.absentDeletesAreNoRemovals: return .unknown
         case .notFound, .deleted: return .deleted
         default:
-            // Cache-aside drops an outdated `set` by giving it an expiry in the past.
-            let isDropped = operation.isExpired && !frame.operation(hash: operation.hash, now: now).isExpired
-            return isDropped ? .unknown : .expired
+            // Cache-aside drops an outdated `set` by giving it an expiry in the past, at the primary or at the coordinator.
+            guard operation.isExpired else { return .expired }
+            let isAsked = frame.operation(hash: operation.hash, now: now).isExpired
+            return !isAsked || (frame.cacheAside == .refill && frame.bound == 0) ? .dropped : .pastExpiry
         }
+    }
+
+    /// Records that cache-aside has dropped an `add`, unless the key has an item. No replica hears of it.
+    @inline(never)
+    static func recordDroppedAdd(_ operation: Operation, _ core: inout ShardCore, _ now: Now) {
+        guard core.store.peekItem(hash: operation.hash, key: operation.key, now: now) == nil else { return }
+        record(Removal(.dropped, at: now.unixSeconds), of: operation, &core)
+    }
+
+    /// Records that cache-aside has cut the expiry time of an applied write, and returns the outcome that says so.
+    @inline(never)
+    static func recordShortened(
+        _ operation: Operation,
+        _ outcome: Outcome,
+        _ core: inout ShardCore,
+        _ now: Now
+    ) -> Outcome {
+        record(Removal(.shortened, at: operation.expiry), of: operation, &core)
+        guard case .stored(let unique, let valueBytes) = outcome else { return outcome }
+        let seconds = operation.expiry - min(operation.expiry, now.unixSeconds)
+        return .limited(unique: unique, valueBytes: valueBytes, seconds: seconds)
+    }
+
+    private static func record(_ removal: Removal, of operation: Operation, _ core: inout ShardCore) {
+        core.store.removals.record(removal, hash: operation.hash, tenant: StoredKey.tenant(of: operation.key))
     }
 
     /// Records a write's removal, at the primary or at a replica.
