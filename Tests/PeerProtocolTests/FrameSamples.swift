@@ -266,7 +266,8 @@ enum FrameSamples {
         var counts = TenantCounts()
         (counts.hits, counts.buckets[3], counts.nanoseconds) = (7, 7, random.next())
         summary.tenants = [counts, TenantCounts()].map { .init(name: "shop", connections: 2, counts: $0) }
-        let flush = ClientFlush(tenant: 5, user: "ann", address: "10.0.0.1", began: 9)
+        var flush = ClientFlush(tenant: 5, user: "ann", address: "10.0.0.1", began: 9)
+        flush.reach = .allTenants
         for news in [
             GatewayNews.summary(summary), .flush(flush), .requests(tenant: 5, lines: [1]), .watched([5, 6]),
             .users(ApplicationList(began: 3), level: 4), .applied(level: 4),

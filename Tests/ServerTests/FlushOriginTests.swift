@@ -33,12 +33,18 @@ import Testing
         expect(sentence([event]), mentions: "flush of shop … 'page:' … web1")
     }
 
-    @Test func `only an operator flushes the keys of other tenants`() {
+    @Test func `only a flush of all tenants is named for the keys of others`() {
         let everything = flush(nil, change: { $0.byOperator = true })
         #expect(sentence([flush("blog"), flush(nil)]) == nil)
         #expect(sentence([flush()], key: NamedKey("page:1")) == nil)
         #expect(sentence([flush(nil)], key: NamedKey("page:1")) != nil)
         #expect(sentence([everything]) != nil)
+        let delayed = flush(nil, during: 40_000...40_010, change: { $0.dueUnixMilliseconds = 50_000 })
+        for event in [delayed, flush(nil, change: { $0.allTenants = true })] {
+            expect(sentence([event]), mentions: "flush_all of all tenants … web1")
+            #expect(event.concerns(tenant: "shop"))
+        }
+        #expect(!flush(nil).concerns(tenant: "shop"))
     }
 
     @Test func `a flush that spares the key is not named`() {

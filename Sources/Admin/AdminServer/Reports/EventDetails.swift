@@ -16,10 +16,15 @@ package struct FlushReport: Codable, Hashable, Sendable {
     package var exceptSessions: Bool?
     /// When a delayed `flush_all` takes effect.
     package var dueUnixMilliseconds: UInt64?
+    /// True if a client without a tenant has flushed the tenants' items too.
+    package var allTenants: Bool?
 
     package init(tenant: String?, user: String?, byOperator: Bool, complete: Bool) {
         (self.tenant, self.user, self.byOperator, self.complete) = (tenant, user, byOperator, complete)
     }
+
+    /// Only a flush of all tenants can be delayed, which tells for events without `allTenants`.
+    package var isOfAllTenants: Bool { tenant == nil && (byOperator || allTenants == true || dueUnixMilliseconds != nil) }
 
     /// Such as "flush_all of shop from web2".
     fileprivate func text(host: String) -> String {
@@ -27,7 +32,7 @@ package struct FlushReport: Codable, Hashable, Sendable {
             list.isEmpty ? "(hidden)" : list.map { "'\($0)'" }.joined(separator: ", ")
         }
         var text = (dueUnixMilliseconds == nil ? "" : "delayed ") + (byOperator ? "flush" : "flush_all")
-        text += tenant.map { " of \($0)" } ?? (byOperator ? " of all tenants" : "")
+        text += tenant.map { " of \($0)" } ?? (isOfAllTenants ? " of all tenants" : "")
         if let prefixes { text += " with prefix " + quoted(prefixes) }
         if let except { text += " except " + quoted(except) }
         if exceptSessions == true { text += " except sessions" }
@@ -70,7 +75,7 @@ extension EventReport {
     }
 
     package func concerns(tenant: String) -> Bool {
-        if let flush { return flush.tenant.map { $0 == tenant } ?? flush.byOperator }
+        if let flush { return flush.tenant == tenant || flush.isOfAllTenants }
         return gateway?.tenants.contains(tenant) ?? false
     }
 

@@ -59,6 +59,9 @@ package struct GatewayLink: Sendable {
     /// Whether the gateway's key has that tenant; 0 stands for the items without one.
     package func allows(tenant: UInt32) -> Bool { access.tenants?.contains(tenant) ?? true }
 
+    /// See `ClientFlush.Reach`.
+    package var flushesTenants: Bool { access.flushesTenants }
+
     /// How many more bytes of responses a link may get. A gateway that does not read is not read from.
     ///
     /// - Parameters:

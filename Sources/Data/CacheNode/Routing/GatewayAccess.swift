@@ -16,7 +16,7 @@ package struct GatewayAccess: Hashable, Sendable {
     let keyID: UInt64
     private let rights: Rights
     /// The key has `*`, which lets a client without a tenant flush all tenants.
-    private let flushesTenants: Bool
+    let flushesTenants: Bool
 
     /// - Parameter key: nil in a cluster without a key, where whoever reaches a node may do everything.
     package init(_ key: GatewayKey?) {

@@ -396,7 +396,7 @@ struct Responder: ~Copyable, RouterDelegate {
     /// Counts a flush that begins, and keeps a place for its reply.
     ///
     /// - Parameter exptime: as the router gets it.
-    func suspendFlush(_ format: ReplyFormat, exptime: Int64, of session: ClientSession, _ now: Now) -> OwedFlushReply {
+    func suspendFlush(_ format: ReplyFormat, _ scope: FlushScope, exptime: Int64, of session: ClientSession, _ now: Now) -> OwedFlushReply {
         counts(of: session).pointee.flushes += 1
         session.storage.pointee.order.beganFlush()
         var note = ClientFlush(
@@ -405,6 +405,7 @@ struct Responder: ~Copyable, RouterDelegate {
             address: session.peer?.description ?? "",
             began: now.unixMilliseconds
         )
+        note.reach = scope == .all ? .allTenants : scope == .allButTenants ? .allThatKeyAllows : .ownTenant
         if exptime > Int64(now.unixSeconds) { note.dueUnixSeconds = UInt32(clamping: exptime) }
         return OwedFlushReply(
             session: session,

@@ -658,7 +658,7 @@ struct SessionDispatcher: ~Copyable {
         if case .at(let seconds) = Exptime.absoluteSeconds(exptime, now: turn.now.unixSeconds) {
             exptime = Int64(seconds)
         }
-        let owed = responder.suspendFlush(format, exptime: exptime, of: session, turn.now)
+        let owed = responder.suspendFlush(format, scope, exptime: exptime, of: session, turn.now)
         router.flush(.client(owed), scope: scope, exptime: exptime, &responder, &turn)
     }
 

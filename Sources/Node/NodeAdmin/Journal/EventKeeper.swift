@@ -186,6 +186,7 @@ actor EventKeeper {
                 complete: flush.isComplete
             )
             if gateway != nil, address?.isLoopback == false { report.client = address?.description }
+            if flush.reach == .allTenants { report.allTenants = true }
             if flush.dueUnixSeconds > 0 { report.dueUnixMilliseconds = UInt64(flush.dueUnixSeconds) * 1000 }
             let ended = min(flush.ended, now)
             return EventReport(

@@ -41,7 +41,7 @@ struct FlushOrigin {
     }
 
     private func covers(_ flush: FlushReport) -> Bool {
-        guard flush.tenant == key.tenant || (flush.tenant == nil && flush.byOperator) else { return false }
+        guard flush.tenant == key.tenant || flush.isOfAllTenants else { return false }
         if isSession, flush.exceptSessions == true { return false }
         if (flush.except ?? []).contains(where: { keyStarts(with: Array($0.utf8)) }) { return false }
         guard let prefixes = flush.prefixes else { return true }

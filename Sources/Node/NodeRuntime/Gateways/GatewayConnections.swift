@@ -225,7 +225,8 @@ final class GatewayConnections {
             guard !watched.isEmpty else { return }
             connection.output.append { GatewayNews.watched(watched).append(to: &$0) }
             touch(connection)
-        case .flush(let flush):
+        case .flush(var flush):
+            if flush.reach == .allThatKeyAllows, link.flushesTenants { flush.reach = .allTenants }
             if link.allows(tenant: flush.tenant), let name = register.name(of: link) { register.note(flush, via: name) }
         case .requests(let tenant, let lines):
             guard link.allows(tenant: tenant), let name = register.name(of: link) else { return }

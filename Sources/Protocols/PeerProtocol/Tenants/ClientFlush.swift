@@ -2,6 +2,14 @@ package import ClusterCore
 
 /// A client's `flush_all` that has ended, and its repeats.
 package struct ClientFlush: FieldCoded, Hashable, Sendable {
+    /// Whose items it removes.
+    package enum Reach: UInt8, Sendable {
+        case ownTenant
+        /// Those of all tenants if it comes through a gateway whose key has `*`.
+        case allThatKeyAllows
+        case allTenants
+    }
+
     /// 0 if the client has no tenant.
     package var tenant: UInt32
     /// Empty without a login.
@@ -16,6 +24,8 @@ package struct ClientFlush: FieldCoded, Hashable, Sendable {
     package var began: UInt64
     package var ended: UInt64
     package var count: UInt32 = 1
+    /// It travels in the fields of `GatewayNews`, where release 0.7 skips it.
+    package var reach = Reach.ownTenant
 
     package init(tenant: UInt32, user: String, address: String, began: UInt64) {
         (self.tenant, self.user, self.address, self.began, ended) = (tenant, user, address, began, began)
@@ -24,7 +34,7 @@ package struct ClientFlush: FieldCoded, Hashable, Sendable {
     /// Counts `other` as a repeat, if it is one.
     package mutating func absorb(_ other: ClientFlush) -> Bool {
         guard (tenant, user, address, isComplete) == (other.tenant, other.user, other.address, other.isComplete),
-            (dueUnixSeconds == 0) == (other.dueUnixSeconds == 0)
+            (dueUnixSeconds == 0) == (other.dueUnixSeconds == 0), reach == other.reach
         else { return false }
         (began, ended, dueUnixSeconds) = (min(began, other.began), max(ended, other.ended), other.dueUnixSeconds)
         count = UInt32(clamping: UInt64(count) + UInt64(other.count))

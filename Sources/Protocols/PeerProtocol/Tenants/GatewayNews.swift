@@ -65,6 +65,8 @@ package enum GatewayNews: Hashable, Sendable {
                 tenant.counts.append(to: &buffer)
             }
         case .flush(let flush):
+            buffer.append(flush.reach.rawValue)
+            Frame.endFields(start, in: &buffer)
             buffer.append(2)
             flush.append(to: &buffer)
         case .requests(let tenant, let lines):
@@ -99,7 +101,10 @@ package enum GatewayNews: Hashable, Sendable {
                 summary.tenants.append(.init(name: name, connections: connections, counts: try TenantCounts(&reader)))
             }
             self = .summary(summary)
-        case 2: self = .flush(try ClientFlush(&reader))
+        case 2:
+            var flush = try ClientFlush(&reader)
+            if fields.remaining > 0 { flush.reach = ClientFlush.Reach(rawValue: try fields.integer()) ?? .ownTenant }
+            self = .flush(flush)
         case 3: self = .requests(tenant: try reader.integer(), lines: Array(try reader.rest()))
         case 4:
             var tenants: [UInt32] = []
