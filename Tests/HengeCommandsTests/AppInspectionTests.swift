@@ -32,8 +32,9 @@ extension ScriptedNode {
 
     func watch(_ request: TenantRequests.Subscription) async -> TenantRequests {
         let lines = """
-            host=web2 host=10.0.0.9 ts=1764403200.007000 gid=1 type=item_get key=a%3A1 status=found clsid=1 cfd=9 size=5
+            host=web2 host=10.0.0.9 ts=1764403200.007000 gid=1 type=item_get key=a%3A1 local=1 status=found clsid=1 cfd=9 size=5 us=0
             ts=1764403201.000000 gid=1 type=deleted key=b cmd=delete clsid=1 size=0
+            ts=1764403202.000000 gid=2 type=item_store key=%C3%BC%20%1B%25 status=shortened cmd=set ttl=2 size=1 us=310
             host=web2 skipped=1200
 
             """
@@ -76,10 +77,12 @@ extension ScriptedNode {
 
     @Test func `watch names the gateway or the node, and says what it has skipped`() async throws {
         let (text, complaints) = try await output(of: "watch shop --timeout 1s", code: ExitStatus.timedOut.rawValue)
-        let lines = text.split(separator: "\n").prefix(2).map { $0.split(separator: " ").joined(separator: " ") }
+        let lines = text.split(separator: "\n").prefix(3).map { $0.split(separator: " ").joined(separator: " ") }
         #expect(
             lines == [
-                "2025-11-29T08:00:00.007Z web2 get found 5 a%3A1", "2025-11-29T08:00:01.000Z n1 delete deleted 0 b",
+                "2025-11-29T08:00:00.007Z web2 get found 5 - 0us local a:1",
+                "2025-11-29T08:00:01.000Z n1 delete deleted 0 - - - b",
+                #"2025-11-29T08:00:02.000Z n1 set shortened 1 2s 310us - ü\x20\x1b%"#,
             ]
         )
         #expect(complaints.contains("skipped 1,200 requests"))

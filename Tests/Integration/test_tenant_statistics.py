@@ -65,7 +65,7 @@ class TenantStatisticsTest(Gateways):
             def is_seen() -> bool:
                 for client, key in ((wiki, "page"), (shop, "cart"), (direct, "none")):
                     client.get(key)
-                seen = {tuple(line.split()[1:]) for line in output.read_text().split("\n")[:-1]}
+                seen = {(*line.split()[1:5], line.split()[-1]) for line in output.read_text().split("\n")[:-1]}
                 return seen == {("web1", "get", "found", "1", "cart"), ("127.0.0.1", "get", "not_found", "0", "none")}
 
             soon("the shop's requests, and no others", is_seen)

@@ -43,13 +43,14 @@ package struct Query: Sendable {
         return number
     }
 
-    /// What `key` and `tenant` name.
+    /// What `key` and `tenant` name. The tenant `-` is none.
     package func key() throws(AdministrationError) -> NamedKey {
         guard let key = pairs.first(where: { $0.name == "key" })?.value, (1...NamedKey.bytesMax).contains(key.count)
         else {
             throw .malformed("parameter 'key' must be 1 to \(NamedKey.bytesMax) bytes, percent-encoded")
         }
-        return NamedKey(bytes: key, tenant: try text("tenant"))
+        let tenant = try text("tenant")
+        return NamedKey(bytes: key, tenant: tenant == "-" ? nil : tenant)
     }
 
     /// What `act`, `target` and `force` ask to preview. The target is a node's name or address; for a flush a tenant.

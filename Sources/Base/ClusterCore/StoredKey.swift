@@ -54,4 +54,7 @@ public enum StoredKey {
     public static func number(ofTenant name: String) -> UInt32 {
         max(1, UInt32(truncatingIfNeeded: KeyHash.mix(KeyHash.hash(Array(name.utf8)))))
     }
+
+    /// The same where `-` stands for the items without a tenant.
+    package static func number(ofScope name: String) -> UInt32 { name == "-" ? 0 : number(ofTenant: name) }
 }

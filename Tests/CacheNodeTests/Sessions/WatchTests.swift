@@ -100,6 +100,63 @@ import Testing
         #expect(client.ask("get b\r\nquit\r\n") == "" && client.untaken == 0)
     }
 
+    /// The new lines of the subscription 1 to the items without a tenant, from their keys on.
+    private func subscribedLines() -> [String] {
+        for _ in 0..<2 { endTurn() }
+        let text = String(decoding: hub.queues.take(subscription: 1, to: 0), as: UTF8.self)
+        return text.split(separator: "\n").map { $0.split(separator: " ").dropFirst(3).joined(separator: " ") }
+    }
+
+    @Test func `a subscription names what became of each write, and watch stays within memcached's results`() {
+        let worker = worker()
+        worker.adopt(CacheAsideSettings(prefixes: ["u:"], holdOffMilliseconds: 2000))
+        let (watcher, client) = (watching(TestClient(worker), "mutations deletions"), TestClient(worker))
+        hub.queues.subscribe(1, to: 0, now: worker.now.instant)
+        endTurn()
+        let requests = [
+            "get u:1", "delete u:1", "set u:1 0 90 1\r\nx", "delete u:2", "set u:2 0 90 1\r\nx",
+            "set a 0 5184000 1\r\nx",
+        ]
+        for request in requests { _ = client.ask(request + "\r\n") }
+        let expected = [
+            "key=u%3A1 local=1 status=not_found clsid=0 cfd=0 size=0 us=0",
+            "key=u%3A1 status=not_found cmd=delete clsid=1 size=0 us=0",
+            "key=u%3A1 status=dropped cmd=set clsid=1 cfd=0 size=1 us=0",
+            "key=u%3A2 status=not_found cmd=delete clsid=1 size=0 us=0",
+            "key=u%3A2 status=shortened cmd=set ttl=2 clsid=1 cfd=0 size=1 us=0",
+            "key=a status=past_expiry cmd=set clsid=1 cfd=0 size=1 us=0",
+        ]
+        #expect(subscribedLines() == expected)
+        let results = lines(watcher).map { $0.split(separator: " ")[2...4].joined(separator: " ") }
+        let gone = "status=not_stored cmd=set ttl=0"
+        #expect(results == [gone, "status=stored cmd=set ttl=2", gone])
+    }
+
+    @Test func `a subscription has the duration of a forwarded read`() throws {
+        let worker = worker(others: [Slice.index(of: KeyHash.hash(Array("a".utf8))): PeerNumber(2)])
+        worker.connect(2)
+        hub.queues.subscribe(1, to: 0, now: worker.now.instant)
+        endTurn()
+        let client = TestClient(worker)
+        _ = client.ask("get a\r\n")
+        let forwarded = try #require(try worker.takeForwarded().first)
+        worker.pass(7)
+        worker.respond(forwarded, .hit, [65])
+        #expect(subscribedLines() == ["key=a local=0 status=found clsid=1 cfd=0 size=1 us=7000"])
+    }
+
+    @Test func `all keys of an application with only sessions are masked`() throws {
+        var (record, options) = (ApplicationRecord(takingOver: "shop"), ApplicationRecord.Options())
+        options.sessions = .all
+        record.set(options, unixMilliseconds: 5)
+        let users = try Users("shop shop read,list -")
+        let worker = worker { $0.users = users }
+        worker.adopt(CacheAsideSettings(), sessions: SessionPrefixes.empty.adding(ApplicationList([record]).sessions))
+        let watcher = watching(client(worker, as: "shop"))
+        _ = client(worker, as: "shop").ask("get 9fa8844100ed\r\n")
+        #expect(lines(watcher) == ["type=item_get key=... status=not_found clsid=0 cfd=0 size=0"])
+    }
+
     @Test func `a watcher sees only its tenant, needs the right to list, and loses it with its user`() throws {
         let users = try Users("shop shop read,list -\nblog blog read -\nplain - read,list -")
         let worker = worker { $0.users = users }

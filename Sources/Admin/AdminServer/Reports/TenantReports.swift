@@ -135,6 +135,7 @@ extension Rates {
 /// A page of a tenant's keys in the whole cluster: the response to `POST /v1/tenants/keys`.
 package struct TenantKeys: Codable, Hashable, Sendable {
     package struct Request: Codable, Hashable, Sendable {
+        /// `-` stands for the items without a tenant.
         package var tenant: String
         /// That of the previous page.
         package var cursor: String?
@@ -166,6 +167,7 @@ package struct TenantKeys: Codable, Hashable, Sendable {
 /// A tenant's requests at all nodes and gateways: the response to `POST /v1/tenants/watch`.
 package struct TenantRequests: Codable, Hashable, Sendable {
     package struct Subscription: Codable, Hashable, Sendable {
+        /// `-` stands for the items without a tenant.
         package var tenant: String
         /// Any number that no other watcher uses.
         package var id: UInt32
@@ -181,9 +183,15 @@ package struct TenantRequests: Codable, Hashable, Sendable {
         package var command: String
         /// Percent-encoded, and without a session's id.
         package var key: String
-        /// As in memcached's `watch`, such as `found`, `not_found` or `stored`.
+        /// As in memcached's `watch`, such as `found`, `not_found` or `stored`; or `dropped`, `shortened` or `past_expiry`.
         package var result: String
         package var bytes: Int
+        /// The TTL that a write or touch has given; 0 is never.
+        package var ttlSeconds: Int?
+        /// From its start to its result; 0 if it was answered at once. Nil from release 0.7.
+        package var microseconds: Int?
+        /// Of a read: whether the node or gateway had the answer itself.
+        package var local: Bool?
     }
 
     /// Oldest first.
@@ -213,7 +221,10 @@ package struct TenantRequests: Codable, Hashable, Sendable {
                     command: fields["cmd"] ?? "get",
                     key: key,
                     result: fields["status"] ?? "deleted",
-                    bytes: fields["size"].flatMap { Int($0) } ?? 0
+                    bytes: fields["size"].flatMap { Int($0) } ?? 0,
+                    ttlSeconds: fields["ttl"].flatMap { Int($0) },
+                    microseconds: fields["us"].flatMap { Int($0) },
+                    local: fields["local"].map { $0 == "1" }
                 )
             )
         }

@@ -9,7 +9,8 @@ struct AppKeys: ContextCommand {
         discussion: """
             Prints the keys in no particular order, one per line. JSON output has one object per line, with the size \
             of the value and the seconds until it expires. A key that exists throughout is listed exactly once, and the \
-            listing does not count as a read. Keys can contain session ids, so the command needs the admin role.
+            listing does not count as a read. Keys can contain session ids, so the command needs the admin role. \
+            The name '-' stands for the items without a tenant.
             """
     )
 

@@ -82,7 +82,7 @@ package struct UserFeed: Sendable {
     private func send(on link: UInt32, _ turn: inout Turn) {
         guard list.hasBegun, let access = followers[link] else { return }
         func allows(_ tenant: String) -> Bool {
-            access.tenants?.contains(tenant == "-" ? 0 : StoredKey.number(ofTenant: tenant)) ?? true
+            access.tenants?.contains(StoredKey.number(ofScope: tenant)) ?? true
         }
         let part = ApplicationList(
             list.records.filter { allows($0.name) }.map(\.withoutGatewayKeys),

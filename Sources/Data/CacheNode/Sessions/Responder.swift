@@ -261,7 +261,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let attachment = request.pointee.attachment
         request.pointee.tag.format.opaqueStart = attachment
         if request.pointee.substitute.isRefusal { request.pointee.tag.format.refusal = .abandoned }
-        if recorder.isOn { record(reply, of: request) }
+        if recorder.isOn { record(reply, of: request, now) }
         request.pointee.tag.session._withUnsafeGuaranteedRef { session in
             if ending != .answered {
                 metrics.latencies.pointee.gaveUpAt = now
@@ -304,9 +304,14 @@ struct Responder: ~Copyable, RouterDelegate {
     }
 
     @inline(never)
-    private func record(_ reply: ReplyView, of request: UnsafeMutablePointer<PendingRequest<OwedReply>>) {
+    private func record(_ reply: ReplyView, of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) {
         let (frame, owed): (_, OwedReply) = (request.pointee.decodedFrame, request.pointee.tag)
-        let event = WatchEvent(reply, owed.format, exptime: frame.exptime, of: owed.session.takeUnretainedValue())
+        var event = WatchEvent(reply, owed.format, exptime: frame.exptime, of: owed.session.takeUnretainedValue())
+        event?.microseconds = now.nanoseconds(since: request.pointee.measuredSince) / 1000
+        switch request.pointee.state {
+        case .executing, .readFromDisk: break
+        case .forwarded, .ready, .waiting: event?.isLocal = false
+        }
         recorder.record(event, key: frame.key)
     }
 

@@ -42,7 +42,8 @@ extension Administration {
     }
 
     func keys(_ request: TenantKeys.Request) async throws(AdministrationError) -> TenantKeys {
-        try await requireTenant(request.tenant)
+        let tenant = StoredKey.number(ofScope: request.tenant)
+        if tenant != 0 { try await requireTenant(request.tenant) }
         try await checkService(tenant: nil)
         var next: KeyPage.Cursor? = KeyPage.Cursor()
         if let text = request.cursor { next = Data(base64Encoded: text).flatMap { try? KeyPage.Cursor(Array($0)) } }
@@ -50,7 +51,7 @@ extension Administration {
         var page = TenantKeys()
         let end = SystemClock.monotonic().advanced(byMilliseconds: Self.pageMilliseconds)
         while let cursor = next, page.keys.count < Self.pageKeys, SystemClock.monotonic() < end {
-            guard let part = await node.list(tenant: StoredKey.number(ofTenant: request.tenant), from: cursor) else {
+            guard let part = await node.list(tenant: tenant, from: cursor) else {
                 throw .unavailable("some slices could not be listed: check 'henge status', and try again")
             }
             let now = Int(node.shared.now.unixSeconds)
@@ -66,11 +67,11 @@ extension Administration {
 
     /// Begins or renews a subscription at all members and gateways, and returns what it has collected.
     func watch(_ request: TenantRequests.Subscription) async throws(AdministrationError) -> TenantRequests {
-        try await requireTenant(request.tenant)
+        if request.tenant != "-" { try await requireTenant(request.tenant) }
         let members = await node.otherLivingMembers()
         let target = MemberQuestion.watch(request).target
         var parts: [String: TenantRequests] = await others.ask(target, of: members, isPatient: true)
-        parts[nodeSettings.name] = tenantReporter.requests(request)
+        parts[nodeSettings.name] = node.shared.requests(request)
         var all = TenantRequests()
         all.requests = parts.values.flatMap(\.requests).sorted { $0.unixMilliseconds < $1.unixMilliseconds }
         all.skipped = parts.values.map(\.skipped).reduce(0, &+)
@@ -94,7 +95,7 @@ extension Administration {
             }
         case .historyPart(let unixSeconds): return await historyKeeper.part(at: unixSeconds)
         case .historySums(let tenant, let since): return await historyKeeper.ownSums(tenant: tenant, since: since)
-        case .watch(let subscription): return tenantReporter.requests(subscription)
+        case .watch(let subscription): return node.shared.requests(subscription)
         }
     }
 

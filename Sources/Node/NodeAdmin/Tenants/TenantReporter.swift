@@ -31,6 +31,21 @@ extension SharedState {
     var knownTenants: [UInt32: String] {
         tenantNames.merging(tenantRegister.withState { $0.roster.names }) { own, _ in own }
     }
+
+    /// Renews the subscription, and takes its requests; nil if there are too many watchers.
+    func requests(_ subscription: TenantRequests.Subscription) -> TenantRequests? {
+        let (id, tenant) = subscription.queue
+        let lines = withWatchQueues { queues in
+            queues.subscribe(id, to: tenant, now: SystemClock.monotonic())
+                ? queues.take(subscription: id, to: tenant) : nil
+        }
+        return lines.map { TenantRequests(lines: $0, node: configuration.name) }
+    }
+}
+
+extension TenantRequests.Subscription {
+    /// As `WatchQueues` knows it. A gateway has the id 0 for the subscriptions of nodes.
+    var queue: (id: UInt64, tenant: UInt32) { (UInt64(id) + 1, StoredKey.number(ofScope: tenant)) }
 }
 
 /// This node's part of the tenants' statistics.
@@ -180,15 +195,5 @@ final class TenantReporter: Sendable {
             sources[key.tenant, default: []].append((host, counts[key] ?? TenantCounts()))
         }
         return (sources, recent.seconds)
-    }
-
-    /// Renews the subscription, and takes its requests; nil if there are too many watchers.
-    func requests(_ subscription: TenantRequests.Subscription) -> TenantRequests? {
-        let (id, tenant) = (UInt64(subscription.id), StoredKey.number(ofTenant: subscription.tenant))
-        let lines = shared.withWatchQueues { queues in
-            queues.subscribe(id, to: tenant, now: SystemClock.monotonic())
-                ? queues.take(subscription: id, to: tenant) : nil
-        }
-        return lines.map { TenantRequests(lines: $0, node: shared.configuration.name) }
     }
 }

@@ -6,9 +6,10 @@ import PeerProtocol
 /// A request that has ended, as a line of `watch` shows it.
 struct WatchEvent {
     private enum Kind {
-        case get(isFound: Bool)
+        /// Only a request that touches its item has an expiry time.
+        case get(isFound: Bool, exptime: Int64?)
         case store(Request.Command, ReplyStatus, exptime: Int64)
-        case deleted(isMeta: Bool)
+        case delete(isMeta: Bool, ReplyStatus)
     }
 
     private let kind: Kind
@@ -16,6 +17,14 @@ struct WatchEvent {
     private let descriptor: Int32
     let tenant: UInt32
     let address: IPAddress?
+    /// See `ReplyHead.limitSeconds`.
+    private let limitSeconds: UInt32?
+    /// False if memcached has no line for it.
+    private(set) var isInProtocol = true
+    /// 0 for a request that was answered at once.
+    var microseconds: UInt64 = 0
+    /// Whether this process had the answer itself.
+    var isLocal = true
 
     /// Nil for a request that has no line.
     init?(_ reply: ReplyView, _ format: ReplyFormat, exptime: Int64, of session: ClientSession) {
@@ -28,29 +37,34 @@ struct WatchEvent {
         } else if format.refusal != nil {
             return nil
         } else if command == .delete {
-            guard status == .deleted, format.options.isDisjoint(with: [.invalidates, .empties]) else { return nil }
-            (kind, valueBytes) = (.deleted(isMeta: format.style.language == .meta), 0)
+            isInProtocol = status == .deleted && format.options.isDisjoint(with: [.invalidates, .empties])
+            (kind, valueBytes) = (.delete(isMeta: format.style.language == .meta, status), 0)
         } else if case .counter(let value, _, let facts) = decoded {
             let isCreated = facts?.isCreated == true
-            kind = isCreated ? .store(.add, .stored, exptime: Int64(facts?.expiry ?? 0)) : .get(isFound: true)
+            kind = isCreated ? .store(.add, .stored, exptime: Int64(facts?.expiry ?? 0)) : .get(isFound: true, exptime: nil)
             valueBytes = String(value).utf8.count
         } else {
-            kind = .get(isFound: status == .hit || status == .touched || status == .nonNumeric)
+            let touches = command == .touch || command == .gat || command == .gats || format.options.contains(.touches)
+            let isFound = status == .hit || status == .touched || status == .nonNumeric
+            kind = .get(isFound: isFound, exptime: touches ? exptime : nil)
             valueBytes = reply.head.facts.map { Int($0.valueBytes) } ?? reply.value.count
         }
         (descriptor, tenant, address) = (session.descriptor, session.tenant, session.peer)
+        limitSeconds = reply.head.limitSeconds
     }
 
     var topic: WatchTopics {
         switch kind {
         case .get: .fetchers
         case .store: .mutations
-        case .deleted: .deletions
+        case .delete: .deletions
         }
     }
 
     /// Appends the line from `type=` on. As in memcached, it ends in a bare newline.
-    func append(key: UnsafeRawBufferPointer, now: Now, to buffer: inout ByteBuffer) {
+    ///
+    /// - Parameter isDetailed: for a subscription, whose lines have more results and fields than memcached's.
+    func append(key: UnsafeRawBufferPointer, isDetailed: Bool, now: Now, to buffer: inout ByteBuffer) {
         func begin(_ type: StaticString) {
             buffer.append(type)
             DumpWriter.percentEncoded(key, to: &buffer)
@@ -59,28 +73,49 @@ struct WatchEvent {
             buffer.append(name)
             buffer.appendDecimal(UInt64(clamping: value))
         }
+        /// 0 if it never expires; nil if the time is over.
+        func ttl(_ exptime: Int64) -> UInt32? {
+            switch Exptime.absoluteSeconds(exptime, now: now.unixSeconds) {
+            case .never: 0
+            case .past: nil
+            case .at(let seconds): seconds - now.unixSeconds
+            }
+        }
         switch kind {
-        case .get(let isFound):
+        case .get(let isFound, let exptime):
             begin("type=item_get key=")
-            let status: StaticString = isFound ? " status=found" : " status=not_found"
+            var status: StaticString = isFound ? " status=found" : " status=not_found"
+            if isDetailed {
+                field(" local=", isLocal ? 1 : 0)
+                if isFound, let exptime {
+                    if let seconds = ttl(exptime) { field(" ttl=", seconds) } else { status = " status=past_expiry" }
+                }
+            }
             buffer.append(status)
             field(" clsid=", isFound ? ItemClass.number : 0)
             field(" cfd=", descriptor)
         case .store(let command, let status, let exptime):
             begin("type=item_store key=")
-            buffer.append(Self.field(of: status))
+            let isJoin = command == .append || command == .prepend
+            let seconds = limitSeconds == 0 ? nil : limitSeconds ?? ttl(exptime)
+            let isGone = seconds == nil && status == .stored && !isJoin
+            var result = Self.field(of: isGone ? ReplyStatus.notStored : status)
+            if isDetailed, isGone { result = " status=past_expiry" }
+            if isDetailed, let limitSeconds { result = limitSeconds == 0 ? " status=dropped" : " status=shortened" }
+            buffer.append(result)
             buffer.append(Self.field(of: command))
-            let expiry = Exptime.absoluteSeconds(exptime, now: now.unixSeconds)
-            if case .at(let seconds) = expiry { field(" ttl=", seconds - now.unixSeconds) } else { field(" ttl=", 0) }
+            if !isDetailed || (seconds != nil && !isJoin) { field(" ttl=", seconds ?? 0) }
             field(" clsid=", ItemClass.number)
             field(" cfd=", descriptor)
-        case .deleted(let isMeta):
+        case .delete(let isMeta, let status):
             begin("type=deleted key=")
+            if status != .deleted { buffer.append(Self.field(of: status)) }
             let command: StaticString = isMeta ? " cmd=md" : " cmd=delete"
             buffer.append(command)
             field(" clsid=", ItemClass.number)
         }
         field(" size=", valueBytes)
+        if isDetailed { field(" us=", microseconds) }
         buffer.append(UInt8(ascii: "\n"))
     }
 

@@ -72,13 +72,15 @@ package struct WatchQueues: ~Copyable {
     mutating func append(_ event: WatchEvent, key: UnsafeRawBufferPointer, now: Now) {
         statistics.writtenEvents += 1
         for index in queues.indices where queues[index].wants(event.topic, tenant: event.tenant) {
+            let isSubscription = queues[index].worker == nil
+            guard isSubscription || event.isInProtocol else { continue }
             guard queues[index].skippedCount == 0, queues[index].lines.count < Self.queueBytesMax else {
                 skip(1, at: index)
                 continue
             }
             advance(index, by: 1)
             line.removeAll()
-            if queues[index].worker == nil, let address = event.address { line.append("host=\(address) ") }
+            if isSubscription, let address = event.address { line.append("host=\(address) ") }
             line.append("ts=")
             line.appendDecimal(now.unixMilliseconds / 1000)
             line.append(UInt8(ascii: "."))
@@ -86,7 +88,7 @@ package struct WatchQueues: ~Copyable {
             line.append("000 gid=")
             line.appendDecimal(queues[index].lastNumber)
             line.append(UInt8(ascii: " "))
-            event.append(key: key, now: now, to: &line)
+            event.append(key: key, isDetailed: isSubscription, now: now, to: &line)
             let bytes = line.bytes
             queues[index].lines += bytes
             statistics.sentLines += 1

@@ -57,7 +57,7 @@ struct WatchRecorder: ~Copyable {
         let keys = batch.pointee.keys.bytes
         for (event, range) in batch.pointee.events {
             let key = UnsafeRawBufferPointer(rebasing: keys[range])
-            if let start = mask.idStart(in: key) {
+            if let start = mask.hasOnlySessions(tenant: event.tenant) ? 0 : mask.idStart(in: key) {
                 (Array(key[..<start]) + SessionMask.mark).withUnsafeBytes { queues.append(event, key: $0, now: now) }
             } else {
                 queues.append(event, key: key, now: now)
