@@ -131,8 +131,7 @@ class ProtocolTest(Gateways):
             rights: self.gateway(cluster, "--gateway-key-file", path, name=f"g{number}").client
             for number, (rights, path) in enumerate(keys.items())
         }
-        # Only nodes know the cluster's own prefixes.
-        for address, prefix in ((cluster.nodes[0].client, "login/"), (gateways.pop(allowed), "memc.sess.")):
+        for address, prefix in ((cluster.nodes[0].client, "login/"), (gateways[allowed], "login/")):
             watcher, client = self.watch(address), self.talk(address)
             self.assertEqual(watcher.reply, "OK\r\n")
             for name in ("shop:_session_id:secret", f"{prefix}secret", "product"):
@@ -140,9 +139,10 @@ class ProtocolTest(Gateways):
             shown = [prefix.replace("/", "%2F") + "...", "product", "shop%3A_session_id%3A..."]
             self.assertEqual(watcher.take(3), [f"item_store {name}" for name in shown])
             self.assertIn("_session_id%3Asecret", client.ask("lru_crawler metadump all", end="END"))
-        for address in gateways.values():
+        self.assertEqual(self.watch(gateways["read,write"]).reply, "OK\r\n")
+        self.assertIn("the gateway's key does not allow this", self.talk(gateways["list"]).ask("watch"))
+        for address in (gateways["read,write"], gateways["list"]):
             client = self.talk(address)
-            self.assertIn("the gateway's key does not allow this", client.ask("watch"))
             self.assertIn("the gateway's key does not allow this", client.ask("stats cachedump 1 0"))
             self.assertIn("VERSION", client.ask("version"))
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import re
+import subprocess
 
 import pylibmc
 
 import support
 from harness import ports
-from harness.nodes import Cluster
+from harness.gateways import add_key
+from harness.nodes import Cluster, generate_key, http_get
 from test_gateway import Gateways, soon
 from test_upgrade import MixedTest
 from test_users import PASSWORD, Talk, is_closed
@@ -91,6 +94,52 @@ class WatchTest(Gateways):
         soon("the watcher is gone", lambda: gateway.metrics()["henge_watchers"] == 0)
         self.assertEqual(cluster.stop("n1"), 0)
         self.assertEqual(watchers[node].lines.read(), "")
+
+
+class InspectionTest(Gateways):
+    """`henge app watch` and `henge key` without a login at a node."""
+
+    def henge(self, place: str, *words: str) -> subprocess.CompletedProcess[str]:
+        command = [support.henge, *words, "-n", place]
+        return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
+
+    def await_line(self, place: str, tenant: str, client: Talk, pattern: str) -> None:
+        output, command = self.directory / "watch", [support.henge, "app", "watch", tenant, "-n", place]
+        with output.open("w") as file:
+            watch = self.enterContext(subprocess.Popen(command, stdout=file))
+        self.addCleanup(watch.kill)
+        soon(pattern, lambda: client.ask("set page:1 0 90 1\r\nx") and re.search(pattern, output.read_text()))
+        watch.kill()
+
+    def test_whoever_reaches_a_tenants_socket_inspects_that_tenant_and_no_other(self) -> None:
+        file, path = self.directory / "gateways", self.directory / "shop.sock"
+        key = add_key(support.henge, file, "web", "--tenants", "shop,blog")
+        add_key(support.henge, file, "other", "--tenants", "wiki")
+        cluster_key = generate_key(support.henge, self.directory / "cluster.key")
+        cluster = self.cluster(1, arguments=("--cluster-key-file", str(cluster_key), "--gateways-file", str(file)))
+        gateway = self.gateway(cluster, "--gateway-key-file", key, "--listen", f"shop={path}")
+        own, admin = f"unix:{path}.inspect", f"unix:{gateway.socket}"
+        self.assertEqual(path.with_name("shop.sock.inspect").stat().st_mode, path.stat().st_mode)
+
+        client = self.talk(str(path))
+        self.assertEqual((client.set("cart", "1"), client.ask("delete cart")), ("STORED", "DELETED"))
+        for place, words in ((own, ()), (admin, ("--tenant", "shop"))):
+            report = json.loads(self.henge(place, "key", "cart", *words, "-o", "json").stdout)
+            self.assertEqual((report["tenant"], report["reason"]), ("shop", "deleted"))
+        self.await_line(own, "shop", client, r"g1 +set +stored +1 +(89|90)s +\d+us +- +page:1\n")
+
+        for place, tenant, cause in ((own, "blog", "only for shop"), (admin, "wiki", "may not read")):
+            self.assertIn(cause, self.henge(place, "key", "cart", "--tenant", tenant).stderr)
+            self.assertIn(cause, self.henge(place, "app", "watch", tenant).stderr)
+        for words in (("app", "keys", "shop"), ("reload",)):
+            self.assertIn("this is a gateway", self.henge(own, *words).stderr)
+        self.assertEqual(http_get(gateway.admin, "/v1/key?key=cart&tenant=shop")[0], 401)
+
+    def test_a_dash_names_the_items_without_a_tenant(self) -> None:
+        cluster = self.cluster(1)
+        client = self.talk(self.gateway(cluster).client)
+        self.await_line(cluster.socket("n1"), "-", client, r"g1 +set +stored .* page:1\n")
+        self.assertEqual(self.henge(cluster.socket("n1"), "app", "keys", "-").stdout, "page:1\n")
 
 
 class WatchRollbackTest(MixedTest):

@@ -271,6 +271,7 @@ enum FrameSamples {
         for news in [
             GatewayNews.summary(summary), .flush(flush), .requests(tenant: 5, lines: [1]), .watched([5, 6]),
             .users(ApplicationList(began: 3), level: 4), .applied(level: 4),
+            .question(id: 7, tenant: "shop", key: [1, 2]), .answer(id: 7, PeerAnswer(status: 200, "{}")),
         ] {
             var buffer = ByteBuffer()
             news.append(to: &buffer)

@@ -34,7 +34,9 @@ import Testing
         return results
     }
 
-    @Test(.slow) func `it protects one application at all nodes and gateways, also after a hot restart and a crash`() throws {
+    @Test(.slow) func `it protects one application at all nodes and gateways, also after a hot restart and a crash`()
+        throws
+    {
         var options = WorldOptions(seed: 73)
         (options.nodes, options.clients, options.gateways) = (3, 0, 1)
         let world = World(options)

@@ -18,10 +18,14 @@ package enum PrefixAdvice {
             }
         }
         if settings.holdOffMilliseconds > 0, !settings.isProtecting {
-            warnings.append("cache-aside.hold-off is set, but no keys are protected unless an application has --cache-aside: set cache-aside.prefixes")
+            warnings.append(
+                "cache-aside.hold-off is set, but no keys are protected unless an application has --cache-aside: set cache-aside.prefixes"
+            )
         }
         if !settings.exceptions.isEmpty, !settings.isOn {
-            warnings.append("cache-aside.except has no effect alone: set cache-aside.prefixes, cache-aside.observe or an application's --cache-aside")
+            warnings.append(
+                "cache-aside.except has no effect alone: set cache-aside.prefixes, cache-aside.observe or an application's --cache-aside"
+            )
         }
         return warnings
     }

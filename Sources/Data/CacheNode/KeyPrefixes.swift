@@ -46,7 +46,9 @@ struct KeyPrefixes: Equatable {
 
     init(_ prefixes: [String], except exceptions: [String] = [], sessions: SessionPrefixes = .empty) {
         func pattern(_ name: String) -> [UInt8] { name == CacheAsideSettings.allKeys ? [] : Array(name.utf8) }
-        let names = prefixes.filter { $0.utf8.count <= StoredKey.bytesMax }.sorted { pattern($0).count > pattern($1).count }
+        let names = prefixes.filter { $0.utf8.count <= StoredKey.bytesMax }.sorted {
+            pattern($0).count > pattern($1).count
+        }
         self.names = names
         exceptionCount = exceptions.count
         bytes = (exceptions + names).map(pattern).flatMap { [UInt8($0.count)] + $0 }

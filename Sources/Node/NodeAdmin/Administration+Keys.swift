@@ -28,7 +28,7 @@ extension Administration {
         let owners = names.map { name in
             var owner = KeyReport.Owner(name: name, inSync: inSync.contains(name))
             if name == own {
-                peek(key, at: place, into: &owner)
+                node.shared.peek(key, at: place, into: &owner)
             } else {
                 let part = reports[name]?.owners.first
                 (owner.silent, owner.item, owner.removal) = (part == nil, part?.item, part?.removal)
@@ -42,7 +42,7 @@ extension Administration {
             holder: place.primary,
             owners: owners
         )
-        report.otherTenants = Set(otherTenants(with: key) + reports.values.flatMap(\.otherTenants)).sorted()
+        report.otherTenants = Set(node.shared.otherTenants(with: key) + reports.values.flatMap(\.otherTenants)).sorted()
         guard reach == .cluster else { return report }
         report.explain(knowsOwners: await node.snapshot()?.hasLease == true)
         if report.reason == .flushed, let time = report.removedUnixMilliseconds,
@@ -69,26 +69,23 @@ extension Administration {
         return FlushOrigin(of: key, isSession: isSession, removedAt: time)
             .sentence(events: events, outageFlushedAt: place.outageFlushedAt)
     }
+}
 
+extension SharedState {
     private func withShard<Result>(of hash: UInt64, _ body: (inout ShardPlane) -> Result) -> Result {
-        guard let shards = node.shared.shards else { preconditionFailure("a node without shards") }
+        guard let shards else { preconditionFailure("a node without shards") }
         return shards.withShard(shards.index(of: Slice.index(of: hash)), body)
     }
 
     /// Fills in what this node's store has of the key, whether or not it may be served.
-    private func peek(_ key: NamedKey, at place: KeyPlacement, into owner: inout KeyReport.Owner) {
-        let (now, hash) = (node.shared.now, place.hash)
+    fileprivate func peek(_ key: NamedKey, at place: KeyPlacement, into owner: inout KeyReport.Owner) {
+        let (now, hash) = (self.now, place.hash)
         let (item, removal) = key.stored.withUnsafeBytes { key in
             withShard(of: hash) {
                 ($0.peek(hash: hash, key: key, now: now), $0.lastRemoval(hash: hash, key: key, now: now))
             }
         }
-        owner.removal = removal.map {
-            KeyReport.Removal(.init(rawValue: $0.reason.kind.name), unixMilliseconds: UInt64($0.unixSeconds) * 1000)
-        }
-        if let reason = removal?.reason, reason != reason.kind {
-            owner.removal?.cause = KeyReport.Reason(rawValue: reason.name)
-        }
+        owner.removal = removal?.report
         guard let item else { return }
         owner.item = KeyReport.Item(
             version: item.version,
@@ -101,9 +98,9 @@ extension Administration {
     }
 
     /// The other tenants that have an item of the same name in the slices that this node serves.
-    private func otherTenants(with key: NamedKey) -> [String] {
-        let now = node.shared.now
-        return tenants.filter { tenant in
+    fileprivate func otherTenants(with key: NamedKey) -> [String] {
+        let now = self.now
+        return tenantNames.values.filter { tenant in
             tenant != key.tenant
                 && NamedKey(bytes: key.bytes, tenant: tenant).stored.withUnsafeBytes { stored in
                     let hash = KeyHash.hash(stored)
@@ -113,5 +110,14 @@ extension Administration {
                     }
                 }
         }
+    }
+}
+
+extension Removal {
+    fileprivate var report: KeyReport.Removal {
+        let kind = KeyReport.Reason(rawValue: reason.kind.name)
+        var report = KeyReport.Removal(kind, unixMilliseconds: UInt64(unixSeconds) * 1000)
+        if reason != reason.kind { report.cause = KeyReport.Reason(rawValue: reason.name) }
+        return report
     }
 }

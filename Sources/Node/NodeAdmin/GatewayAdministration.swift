@@ -30,6 +30,7 @@ package struct GatewayAdministration: MonitoredProcess {
     package var asNode: (any NodeAdministration)? { nil }
 
     package func addHandlers(to routes: inout RouteHandlers) {
+        GatewayInspection(gateway, tenant: nil).addHandlers(to: &routes)
         routes.add(api.tasks) { _ in TaskList(tasks: restarts.all) }
         routes.add(api.log) { _ in LogReport(node: gateway.shared.configuration.name, lines: writer.tail) }
         routes.add(api.doctor) { _, _ in runDoctorCheck() }

@@ -358,6 +358,8 @@ final class WorkerPort: Sendable {
         /// See `PathFinder.relays`.
         case relays([NodeID: NodeID])
         case gateway(ArrivingGateway)
+        /// For the gateway on that link.
+        case news(GatewayNews, link: UInt32)
         /// The list or the gateways' keys have changed.
         case access(ApplicationList, hadLease: Bool)
         /// The `users` of a gateway have this level; see `UserFeed`.

@@ -411,6 +411,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             }
             gateways?.accept(arriving)
             sweepAt = min(sweepAt, loop.now.instant.advanced(byMilliseconds: Self.sweepMilliseconds))
+        case .news(let news, let link): gateways?.send(news, on: link)
         case .access(let list, let hadLease):
             accessList = list
             gateways?.adopt(list, isPatient: hadLease)

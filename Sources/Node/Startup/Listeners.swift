@@ -145,6 +145,7 @@ package final class Listeners: ClientListenerSource {
         if settings.isGateway { places = [] }
         places += configuration.clientPlaces.map(ListenAddress.init)
         if !settings.adminSocket.isEmpty { places.append(.unix(path: settings.adminSocket)) }
+        places += settings.inspectionSockets.map { ListenAddress.unix(path: $0.path) }
         return places + [settings.adminListen, settings.metricsListen].compactMap { $0.map(ListenAddress.admin) }
     }
 
@@ -195,10 +196,14 @@ package final class Listeners: ClientListenerSource {
             let descriptor =
                 if let inherited { inherited } else { try LocalListener(path: path, mode: 0o600).descriptor }
             _ = use(descriptor, at: ListenAddress(place))
-            if let clientGroup, lchown(path, .max, clientGroup.id) != 0, errno != ENOENT {
-                throw .last(.other("give \(path) to the group \(clientGroup)"))
-            }
+            try giveToClientGroup(path)
             return ClientListener(LocalListener(inherited: descriptor, path: path, mode: mode))
+        }
+    }
+
+    package func giveToClientGroup(_ path: String) throws(SystemError) {
+        if let clientGroup, lchown(path, .max, clientGroup.id) != 0, errno != ENOENT {
+            throw .last(.other("give \(path) to the group \(clientGroup)"))
         }
     }
 

@@ -39,7 +39,8 @@ enum GatewayServer {
         let gate = AdminGate(
             nil,
             certificates: access.adminCertificates,
-            isOpenToReaders: settings.isAdminInsecure
+            isOpenToReaders: settings.isAdminInsecure,
+            hidesKeys: settings.hidesKeys || live.gatewayKey != nil || settings.restrictsClients
         )
         let running = RunningSettings(
             resolved,
@@ -103,7 +104,20 @@ enum GatewayServer {
             restarts: restarts,
             writer: writer
         )
-        let admins = try await Server.openAdminPorts(settings, listeners, administration, gate, logger)
+        var admins = try await Server.openAdminPorts(settings, listeners, administration, gate, logger)
+        for (tenant, path) in settings.inspectionSockets {
+            try listeners.giveToClientGroup(path)
+            admins.append(
+                try await AdminServer.start(
+                    on: listeners.adminListener(at: .socket(path: path), mode: UInt32(settings.unixMode)),
+                    hostNames: [settings.name],
+                    version: Release.version,
+                    administration: GatewayInspection(gateway, tenant: tenant),
+                    gate: AdminGate(nil),
+                    logger: logger
+                )
+            )
+        }
         logger.notice(
             "started",
             metadata: [

@@ -199,6 +199,8 @@ enum Server {
         defer { predictions.cancel() }
         let prefixes = Task { [logger] in await administration.watchPrefixes(logger: logger) }
         defer { prefixes.cancel() }
+        let questions = Task { await KeyQuestions.answer(by: administration) }
+        defer { questions.cancel() }
         let problems = Task { [logger] in await administration.watchProblems(logger: logger) }
         defer { problems.cancel() }
         let fileWatch = Task { await running.watchFiles(adoptedBy: node.adopt) }

@@ -49,6 +49,8 @@ package struct PeerAnswer: Hashable, Sendable {
         self.status = status
         self.body = body
     }
+
+    package init(status: UInt16, _ message: String) { self.init(status: status, body: Array(message.utf8)) }
 }
 
 /// A replica's request for a read permit.

@@ -7,6 +7,10 @@ package import ClusterCore
 package struct ListingRequest: Hashable, Sendable {
     package static let slicesMax = 1024
     package static let partBytesMax = 16 * 1024
+    /// The `bytesMax` of a gateway that only asks whether its clients may watch.
+    package static let trialBytes = 1
+    /// The encoding without any slice.
+    package static let headBytes = 16
 
     /// 0 for the items without a tenant.
     package var tenant: UInt32

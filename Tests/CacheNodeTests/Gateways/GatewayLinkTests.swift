@@ -107,4 +107,22 @@ import Testing
         }
         #expect(try status(request(.get, other), on: all) == .hit, "seed \(seed)")
     }
+
+    @Test func `a key that may read but not list passes the trial for watch, which returns no key`() throws {
+        let (reader, stored) = (try link(rights: "read"), key(of: "shop"))
+        try send(request(.set, stored, [49]), on: link())
+        func listing(bytesMax: Int) -> [UInt8] {
+            var buffer = ByteBuffer()
+            let (tenant, slice) = (StoredKey.number(ofTenant: "shop"), Slice.index(of: KeyHash.hash(stored)))
+            ListingRequest(tenant: tenant, bytesMax: bytesMax, position: 0, slices: [slice]).append(to: &buffer)
+            return request(.list, [], buffer.array())
+        }
+        let trial = listing(bytesMax: ListingRequest.trialBytes)
+        #expect(try status(listing(bytesMax: 2), on: reader) == .denied)
+        #expect(try status(trial, on: link(rights: "write,list")) == .denied)
+        #expect(try status(trial, on: link(tenants: "blog")) == .denied)
+        #expect(try status(trial, on: reader) == .done)
+        let (_, body, _) = try #require(try Frame.next(in: node.turn.bytes.bytes))
+        #expect(try ResponseFrame(body).value.isEmpty)
+    }
 }

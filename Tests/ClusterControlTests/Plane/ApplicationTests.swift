@@ -163,7 +163,11 @@ import Testing
     @Test func `cache-aside prefixes are stored with the record, and are refused if all keys are sessions`() throws {
         var change = ApplicationChange(.set, "shop")
         change.cacheAside = ["*", "page:"]
-        let record = try change.record(in: ApplicationList([Self.shop]), reservations: Reservations(), unixMilliseconds: 9)
+        let record = try change.record(
+            in: ApplicationList([Self.shop]),
+            reservations: Reservations(),
+            unixMilliseconds: 9
+        )
         let list = ApplicationList([record])
         #expect(ApplicationList(encoded: list.encoded)?.cacheAside.map(\.prefixes) == [["*", "page:"]])
         var other = ApplicationChange(.set, "shop")

@@ -24,7 +24,9 @@ package struct FlushReport: Codable, Hashable, Sendable {
     }
 
     /// Only a flush of all tenants can be delayed, which tells for events without `allTenants`.
-    package var isOfAllTenants: Bool { tenant == nil && (byOperator || allTenants == true || dueUnixMilliseconds != nil) }
+    package var isOfAllTenants: Bool {
+        tenant == nil && (byOperator || allTenants == true || dueUnixMilliseconds != nil)
+    }
 
     /// Such as "flush_all of shop from web2".
     fileprivate func text(host: String) -> String {

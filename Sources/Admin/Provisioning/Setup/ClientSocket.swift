@@ -121,6 +121,7 @@ struct ClientSocket {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let others = names.filter {
             !$0.hasSuffix(SetupBundle.File.authority.rawValue) && !$0.hasSuffix(Self.fileName(of: ""))
+                && !$0.hasSuffix(NodeSettings.inspectionSuffix)
         }
         guard others.allSatisfy({ (Self.status(of: "\(directory)/\($0)")?.st_mode ?? 0) & 0o077 == 0 }) else { return }
         guard chmod(directory, status.st_mode & 0o7777 | (status.st_gid == group.id ? 0o010 : 0o011)) == 0 else {

@@ -60,3 +60,19 @@ extension TenantListener: CustomStringConvertible {
     /// The element of the setting.
     package var description: String { "\(tenant)=\(address?.description ?? path ?? "")" }
 }
+
+extension NodeSettings {
+    /// Follows the path of a tenant's socket in that of its inspection socket.
+    package static let inspectionSuffix = ".inspect"
+
+    /// Where those who can reach a tenant's socket at a gateway run `henge key` and `henge app watch`.
+    package var inspectionSockets: [(tenant: String, path: String)] {
+        guard isGateway else { return [] }
+        var sockets: [(tenant: String, path: String)] = []
+        for listener in tenantListeners {
+            guard let path = listener.path.map({ $0 + Self.inspectionSuffix }) else { continue }
+            if path.utf8.count <= Self.socketPathBytesMax { sockets.append((listener.tenant, path)) }
+        }
+        return sockets
+    }
+}

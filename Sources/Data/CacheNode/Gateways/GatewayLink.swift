@@ -59,6 +59,8 @@ package struct GatewayLink: Sendable {
     /// Whether the gateway's key has that tenant; 0 stands for the items without one.
     package func allows(tenant: UInt32) -> Bool { access.tenants?.contains(tenant) ?? true }
 
+    package func mayRead(tenant: UInt32) -> Bool { access.mayRead(tenant: tenant) }
+
     /// See `ClientFlush.Reach`.
     package var flushesTenants: Bool { access.flushesTenants }
 

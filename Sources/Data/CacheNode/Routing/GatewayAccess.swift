@@ -33,6 +33,9 @@ package struct GatewayAccess: Hashable, Sendable {
         }
         if frame.requestID != 0 { frame.requestID |= Self.requestIDBit }
         if frame.predecessor != 0 { frame.predecessor |= Self.requestIDBit }
+        if frame.verb == .list, (try? ListingRequest(frame.value))?.bytesMax == ListingRequest.trialBytes {
+            frame.value = UnsafeRawBufferPointer(rebasing: frame.value[..<ListingRequest.headBytes])
+        }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
         if frame.verb == .flush, frame.flags & FlushScope.filterFlag != 0 { return false }
         if frame.verb == .flush, flushesTenants { frame.flags &= ~FlushScope.sparesTenantsFlag }
@@ -49,6 +52,8 @@ package struct GatewayAccess: Hashable, Sendable {
         return tenants.contains(StoredKey.tenant(of: frame.key))
     }
 
+    func mayRead(tenant: UInt32) -> Bool { rights.contains(.read) && tenants?.contains(tenant) != false }
+
     /// As for a user of the same rights.
     private static func rights(for frame: RequestFrame) -> Rights {
         switch frame.verb {
@@ -56,7 +61,8 @@ package struct GatewayAccess: Hashable, Sendable {
         case .increment, .decrement: [.read, .write]
         case .set, .add, .replace, .append, .prepend, .compareAndSet, .touch, .delete, .discard: .write
         case .flush: .flush
-        case .list: [.list, .read]
+        // Without slices, it shows no key.
+        case .list: frame.value.count == ListingRequest.headBytes ? .read : [.list, .read]
         case .endRefill: .read
         }
     }

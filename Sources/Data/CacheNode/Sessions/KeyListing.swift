@@ -9,7 +9,7 @@ struct KeyListing {
         case metadump
         case keys
         case cachedump
-        /// Fetches one part and drops it. A gateway learns in this way whether its key allows a `watch`.
+        /// Asks for a part without keys. A gateway learns in this way whether its key allows a `watch`.
         case trial
     }
 
@@ -74,7 +74,9 @@ struct KeyListing {
     /// Asks for about as much as the session's output takes. As text, items are up to four times as long.
     func nextQuery(of session: ClientSession) -> ListingQuery {
         let room = session.storage.pointee.memory.outputBytesMax - session.output.unsentBytes
-        let bytesMax = form == .trial ? 1 : min(max(room / 4, 1), ListingRequest.partBytesMax)
+        let bytesMax =
+            form == .trial
+            ? ListingRequest.trialBytes : min(max(room / 4, ListingRequest.trialBytes + 1), ListingRequest.partBytesMax)
         return ListingQuery(cursor: cursor, tenant: session.tenant, bytesMax: bytesMax, isLocal: isLocal)
     }
 

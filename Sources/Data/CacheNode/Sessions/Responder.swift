@@ -304,7 +304,8 @@ struct Responder: ~Copyable, RouterDelegate {
     }
 
     @inline(never)
-    private func record(_ reply: ReplyView, of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant) {
+    private func record(_ reply: ReplyView, of request: UnsafeMutablePointer<PendingRequest<OwedReply>>, _ now: Instant)
+    {
         let (frame, owed): (_, OwedReply) = (request.pointee.decodedFrame, request.pointee.tag)
         var event = WatchEvent(reply, owed.format, exptime: frame.exptime, of: owed.session.takeUnretainedValue())
         event?.microseconds = now.nanoseconds(since: request.pointee.measuredSince) / 1000
@@ -401,7 +402,13 @@ struct Responder: ~Copyable, RouterDelegate {
     /// Counts a flush that begins, and keeps a place for its reply.
     ///
     /// - Parameter exptime: as the router gets it.
-    func suspendFlush(_ format: ReplyFormat, _ scope: FlushScope, exptime: Int64, of session: ClientSession, _ now: Now) -> OwedFlushReply {
+    func suspendFlush(
+        _ format: ReplyFormat,
+        _ scope: FlushScope,
+        exptime: Int64,
+        of session: ClientSession,
+        _ now: Now
+    ) -> OwedFlushReply {
         counts(of: session).pointee.flushes += 1
         session.storage.pointee.order.beganFlush()
         var note = ClientFlush(

@@ -600,7 +600,7 @@ struct SessionDispatcher: ~Copyable {
         case .watch:
             switch WatchQuery(arguments: request.arguments(in: bytes)) {
             case .refused(let error): session.write { format.write(error, to: &$0) }
-            case .topics(let topics) where isGateway && allowsWatch && mayList(session):
+            case .topics(let topics) where isGateway && mayWatch(session):
                 session.storage.pointee.state.listing = KeyListing(trialFor: topics)
             case .topics(let topics): beginWatch(session, topics)
             }
@@ -615,6 +615,12 @@ struct SessionDispatcher: ~Copyable {
         listings != .none && session.storage.pointee.state.rights.isSuperset(of: [.list, .read])
     }
 
+    /// A gateway shows only the requests of its own host, so there the right to read is enough.
+    private func mayWatch(_ session: ClientSession) -> Bool {
+        let needed: Rights = isGateway ? .read : [.list, .read]
+        return allowsWatch && listings != .none && session.storage.pointee.state.rights.isSuperset(of: needed)
+    }
+
     private mutating func beginWatch(_ session: ClientSession, _ topics: WatchTopics) {
         if let error = addWatcher(session, topics) { return session.write { ResponseWriter.error(error, to: &$0) } }
         session.write { ResponseWriter.status(.ok, to: &$0) }
@@ -622,7 +628,7 @@ struct SessionDispatcher: ~Copyable {
 
     /// Makes a session a watcher, or returns why not.
     mutating func addWatcher(_ session: ClientSession, _ topics: WatchTopics) -> ErrorReply? {
-        allowsWatch && mayList(session) ? watchers.add(session, topics) : .watchNotAllowed
+        mayWatch(session) ? watchers.add(session, topics) : .watchNotAllowed
     }
 
     /// See `DataPlane.advanceWatchers`.

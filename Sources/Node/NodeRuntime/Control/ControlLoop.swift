@@ -110,6 +110,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             case .doctorCheck(let reply): reply(nil)
             case .caller(let arriving): Socket.close(arriving.descriptor)
             case .inquire(_, _, let reply): reply(.some(nil))
+            case .question(_, _, let reply): reply(nil)
             case .restart(_, _, let reply): reply("\(AdminRefusal.nodeStopped)")
             case .signals, .connection, .interruption, .stored, .logStored, .logReplaced, .logFailed, .confirmed,
                 .answered, .begin, .stop, .stopByHandoff, .startAgain, .reload, .settings, .paused, .log, .suspect,
@@ -227,6 +228,7 @@ final class ControlLoop: LinkOwner, GossipOwner, PeerAdmission {
             plane.noteActivity(now: loop.now.instant)
         case .inquire(let node, let target, let reply):
             if let id = tell({ $0.ask(node: node, target, &$1) }) { inquiries[id] = reply } else { reply(nil) }
+        case .question(_, _, let reply): reply(nil)
         case .answered(let id, let answer, let peer): tell { $0.answer(id, answer, to: peer, &$1) }
         case .doctorCheck(let reply):
             doctorChecks.append(reply)

@@ -22,6 +22,8 @@ final class ControlPort: Sendable {
         /// An admin request for another member. The reply is nil if there is no such member, and `.some(nil)` if it
         /// does not respond.
         case inquire(node: String, target: String, reply: @Sendable (PeerAnswer??) -> Void)
+        /// A gateway's `GatewayNews.question`. The reply is nil if no node responds.
+        case question(tenant: String, key: [UInt8], reply: @Sendable (PeerAnswer?) -> Void)
         /// This node's response to another member's admin request.
         case answered(id: UInt64, PeerAnswer, to: PeerNumber)
         /// Starts or cancels a drain.

@@ -1,6 +1,7 @@
 package import CacheNode
 package import ClusterCore
 import Membership
+package import PeerProtocol
 package import Reactor
 import Synchronization
 
@@ -123,6 +124,13 @@ package final class Gateway: Restartable {
     package func adopt(_ settings: LiveSettings) {
         shared.adopt(settings)
         shared.control.post(.settings(settings))
+    }
+
+    /// Sends a `GatewayNews.question` to the node that the gateway follows. Returns nil if that does not respond.
+    package func ask(tenant: String, key: [UInt8]) async -> PeerAnswer? {
+        await withCheckedContinuation { (continuation: CheckedContinuation<PeerAnswer?, Never>) in
+            shared.control.post(.question(tenant: tenant, key: key, reply: { continuation.resume(returning: $0) }))
+        }
     }
 
     // MARK: - Restarts

@@ -222,17 +222,41 @@ final class GatewayConnections {
             let peer = link.isRelayed ? nil : try? Socket.peerEndpoint(of: connection.descriptor)
             register.note(summary, from: link, address: peer?.address.description ?? "", now: worker.loop.now.instant)
             let watched = shared.withWatchQueues { $0.subscribedTenants }.filter(link.allows)
-            guard !watched.isEmpty else { return }
-            connection.output.append { GatewayNews.watched(watched).append(to: &$0) }
-            touch(connection)
+            if !watched.isEmpty { send(.watched(watched), on: link.number) }
         case .flush(var flush):
             if flush.reach == .allThatKeyAllows, link.flushesTenants { flush.reach = .allTenants }
             if link.allows(tenant: flush.tenant), let name = register.name(of: link) { register.note(flush, via: name) }
         case .requests(let tenant, let lines):
             guard link.allows(tenant: tenant), let name = register.name(of: link) else { return }
             shared.withWatchQueues { $0.forward(lines, tenant: tenant, host: name) }
-        case .watched, .users, .applied: break
+        case .question(let id, let tenant, let key): answer(id, tenant: tenant, key: key, link)
+        case .watched, .users, .applied, .answer: break
         }
+    }
+
+    private func answer(_ id: UInt32, tenant: String, key: [UInt8], _ link: GatewayLink) {
+        let (port, number) = (worker.shared.workers[Int(worker.index)], link.number)
+        let reply: @Sendable (PeerAnswer) -> Void = { port.post(.news(.answer(id: id, $0), link: number)) }
+        let answer: PeerAnswer
+        if !link.mayRead(tenant: StoredKey.number(ofScope: tenant)) {
+            let whose = tenant == "-" ? "without a tenant" : "of '\(tenant)'"
+            answer = PeerAnswer(status: 403, "the gateway's key may not read the items \(whose): check the tenant")
+        } else if !key.isEmpty {
+            worker.shared.gateways.questions.continuation.yield(.init(tenant: tenant, key: key, reply: reply))
+            return
+        } else if worker.shared.configuration.dataPlane.listings == ListingScope.none {
+            answer = PeerAnswer(status: 403, "the nodes' client.listings forbids watching")
+        } else {
+            answer = PeerAnswer(status: 200, body: [])
+        }
+        send(.answer(id: id, answer), on: number)
+    }
+
+    /// Does nothing if the link has closed.
+    func send(_ news: GatewayNews, on link: UInt32) {
+        guard let connection = connections[link] else { return }
+        connection.output.append { news.append(to: &$0) }
+        touch(connection)
     }
 
     private func noteBacklog(_ bytes: Int, of connection: GatewayConnection) {

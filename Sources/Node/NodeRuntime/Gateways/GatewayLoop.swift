@@ -97,6 +97,12 @@ final class GatewayLoop {
             reply(obstacle)
         case .paused(let number): if pause.noteWorker(pausedIn: number) { lifecycle.clientsPaused(actions: &actions) }
         case .suspect(let peer): paths.suspect(peer, now: now)
+        case .question(let tenant, let key, let reply):
+            guard let call, call.takesNews else { return reply(nil) }
+            guard follower.topology.clusterVersion >= .seventh else {
+                return reply(PeerAnswer(status: 403, "ask a node, or run 'henge upgrade finalize' there first"))
+            }
+            reporter.ask(tenant: tenant, key: key, now: now, on: call, reply: reply)
         case .log(let event): observer.log(event)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):
@@ -163,6 +169,7 @@ final class GatewayLoop {
         case .news(.users(let part, let level)):
             shared.admissions.update({ $0.list.follow(part) }, enforce: shared.enforce)
             for worker in shared.workers { worker.post(.accessLevel(level)) }
+        case .news(.answer(let id, let answer)): reporter.finish(id, answer)
         case .news: break
         case .failed(let cause):
             lastFailure = cause

@@ -2,7 +2,7 @@ import Accounts
 package import CacheNode
 package import ClusterCore
 import Encryption
-import PeerProtocol
+package import PeerProtocol
 import Synchronization
 
 /// Which gateways a node admits, and how many it serves. Any thread may use it.
@@ -23,6 +23,20 @@ package final class GatewayRegister: Sendable {
         package var deletesUnsavedAt: Instant?
     }
 
+    /// A gateway's question about a key that it may read.
+    package struct KeyQuestion: Sendable {
+        package let tenant: String
+        package let key: [UInt8]
+        package let reply: @Sendable (PeerAnswer) -> Void
+    }
+
+    /// How many questions may wait. The gateways of further ones get no answer.
+    private static let questionsMax = 64
+
+    let questions = AsyncStream.makeStream(
+        of: KeyQuestion.self,
+        bufferingPolicy: .bufferingOldest(GatewayRegister.questionsMax)
+    )
     /// Each gateway's first worker has a link to every node that has slices.
     let gatewayCount = Atomic<Int>(0)
     let linkCount = Atomic<Int>(0)
@@ -34,6 +48,9 @@ package final class GatewayRegister: Sendable {
     private let keys = Mutex<[ClusterKey: GatewayKey]>([:])
     private let latencies = Mutex(GatewayLatencies())
     private let reported = Mutex(Problems())
+
+    /// Read it once.
+    package var keyQuestions: AsyncStream<KeyQuestion> { questions.stream }
 
     func adopt(_ admitted: [GatewayKey]) {
         var all: [ClusterKey: GatewayKey] = [:]

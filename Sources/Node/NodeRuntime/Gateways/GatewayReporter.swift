@@ -8,6 +8,7 @@ struct GatewayReporter {
     private static let summaryMilliseconds: UInt64 = 900
     /// Far less than the longest frame that a node takes from a gateway.
     private static let linesPerFrame = 64
+    private static let answerMilliseconds: UInt64 = 3000
 
     private let shared: SharedState
     /// Nil until the gateway ends.
@@ -15,11 +16,15 @@ struct GatewayReporter {
     private var summarizedAt: Instant?
     /// The connection that has had a summary.
     private weak var introduced: TopologyCall?
+    /// The questions without an answer. The admin ports' connections limit their number.
+    private var questions: [UInt32: (until: Instant, reply: @Sendable (PeerAnswer?) -> Void)] = [:]
+    private var lastQuestion: UInt32 = 0
 
     init(shared: SharedState) { self.shared = shared }
 
     mutating func advance(to now: Instant, on call: TopologyCall?) {
         shared.withWatchQueues { $0.expireSubscriptions(now: now) }
+        for (id, question) in questions where question.until <= now { finish(id, nil) }
         guard let call, call.takesNews else { return }
         var news: [GatewayNews] = []
         let silence = summarizedAt.map { now.milliseconds(since: $0) }
@@ -47,6 +52,20 @@ struct GatewayReporter {
         (ending, introduced) = (phase, nil)
         advance(to: now, on: call)
     }
+
+    mutating func ask(
+        tenant: String,
+        key: [UInt8],
+        now: Instant,
+        on call: TopologyCall,
+        reply: @escaping @Sendable (PeerAnswer?) -> Void
+    ) {
+        lastQuestion &+= 1
+        questions[lastQuestion] = (now.advanced(byMilliseconds: Self.answerMilliseconds), reply)
+        call.send([.question(id: lastQuestion, tenant: tenant, key: key)])
+    }
+
+    mutating func finish(_ id: UInt32, _ answer: PeerAnswer?) { questions.removeValue(forKey: id)?.reply(answer) }
 
     func watch(_ tenants: [UInt32], now: Instant) {
         shared.withWatchQueues { for tenant in tenants { $0.subscribe(0, to: tenant, now: now) } }

@@ -13,6 +13,11 @@ package enum GatewayNews: Hashable, Sendable {
     case users(ApplicationList, level: UInt64)
     /// A worker of the gateway enforces the users of that level. It says so on each of its links.
     case applied(level: UInt64)
+    /// Asks for the report of `henge key`, or with an empty key whether the tenant may be watched. The tenant `-` is none.
+    /// It needs cluster version 7.
+    case question(id: UInt32, tenant: String, key: [UInt8])
+    /// With the status 200, the body is the report. Otherwise it is a message.
+    case answer(id: UInt32, PeerAnswer)
 
     package struct Summary: Hashable, Sendable {
         package enum Phase: UInt8, Sendable {
@@ -83,6 +88,16 @@ package enum GatewayNews: Hashable, Sendable {
         case .applied(let level):
             buffer.append(6)
             buffer.appendInteger(level)
+        case .question(let id, let tenant, let key):
+            buffer.append(20)
+            buffer.appendInteger(id)
+            buffer.appendShortText(tenant)
+            buffer.append(key)
+        case .answer(let id, let answer):
+            buffer.append(21)
+            buffer.appendInteger(id)
+            buffer.appendInteger(answer.status)
+            buffer.append(answer.body)
         }
         Frame.end(start, in: &buffer)
     }
@@ -112,6 +127,11 @@ package enum GatewayNews: Hashable, Sendable {
             self = .watched(tenants)
         case 5: self = .users(try ApplicationList(&reader), level: try reader.integer())
         case 6: self = .applied(level: try reader.integer())
+        case 20:
+            self = .question(id: try reader.integer(), tenant: try reader.shortText(), key: Array(try reader.rest()))
+        case 21:
+            let (id, status) = (try reader.integer(UInt32.self), try reader.integer(UInt16.self))
+            self = .answer(id: id, PeerAnswer(status: status, body: Array(try reader.rest())))
         default: throw MalformedBytes()
         }
         guard reader.remaining == 0 else { throw MalformedBytes() }

@@ -63,7 +63,8 @@ struct RefillGuard: ~Copyable {
         let old = exchange(&settings, with: topology.cacheAside)
         noWaitKeys = NoWaitKeys(settings.noWaitPrefixes)
         guard
-            old.prefixes != settings.prefixes || old.exceptions != settings.exceptions || old.tenants != settings.tenants
+            old.prefixes != settings.prefixes || old.exceptions != settings.exceptions
+                || old.tenants != settings.tenants
                 || prefixes.sessions != topology.sessions
         else { return false }
         let before = statistics

@@ -162,6 +162,7 @@ struct ListingCoordinator<Tag>: ~Copyable {
         _ context: Context,
         _ items: inout ByteBuffer
     ) -> PeerReply {
+        if request.slices.isEmpty { return .listed(finishedSlices: 0, position: request.position) }
         var reply = PeerReply.notListed(position: request.position)
         var (visits, isFull) = (0, false)
         for (index, slice) in request.slices.enumerated() {

@@ -41,7 +41,9 @@ struct WatchEvent {
             (kind, valueBytes) = (.delete(isMeta: format.style.language == .meta, status), 0)
         } else if case .counter(let value, _, let facts) = decoded {
             let isCreated = facts?.isCreated == true
-            kind = isCreated ? .store(.add, .stored, exptime: Int64(facts?.expiry ?? 0)) : .get(isFound: true, exptime: nil)
+            kind =
+                isCreated
+                ? .store(.add, .stored, exptime: Int64(facts?.expiry ?? 0)) : .get(isFound: true, exptime: nil)
             valueBytes = String(value).utf8.count
         } else {
             let touches = command == .touch || command == .gat || command == .gats || format.options.contains(.touches)
@@ -97,7 +99,7 @@ struct WatchEvent {
         case .store(let command, let status, let exptime):
             begin("type=item_store key=")
             let isJoin = command == .append || command == .prepend
-            let seconds = limitSeconds == 0 ? nil : limitSeconds ?? ttl(exptime)
+            let seconds: UInt32? = limitSeconds == 0 ? nil : limitSeconds ?? ttl(exptime)
             let isGone = seconds == nil && status == .stored && !isJoin
             var result = Self.field(of: isGone ? ReplyStatus.notStored : status)
             if isDetailed, isGone { result = " status=past_expiry" }

@@ -140,6 +140,10 @@ package struct WatchQueues: ~Copyable {
         return true
     }
 
+    package func isSubscribed(_ id: UInt64, to tenant: UInt32) -> Bool {
+        queues.contains { $0.subscription?.id == id && $0.tenant == tenant }
+    }
+
     /// Empties a subscription's queue, as `take` does.
     package mutating func take(subscription id: UInt64, to tenant: UInt32) -> [UInt8] {
         queues.first { $0.subscription?.id == id && $0.tenant == tenant }.map { take($0.id) } ?? []
