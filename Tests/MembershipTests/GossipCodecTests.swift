@@ -200,6 +200,37 @@ enum Samples {
         #expect(throws: MalformedBytes.self) { try record.encoded.withUnsafeBytes { try MemberRecord(encoded: $0) } }
     }
 
+    @Test func `the longest listing of a group fits into a datagram`() throws {
+        var random = Xoshiro256(seed: 6)
+        let (v6, id) = (Endpoint(.v6(1, 2), port: 3), NodeID(using: &random))
+        var record = Samples.record(&random)
+        (record.name, record.zone) = (String(repeating: "n", count: 64), String(repeating: "z", count: 32))
+        (record.client, record.cluster, record.admin, record.securedClient) = (v6, v6, v6, v6)
+        let decision = GossipAffiliation.Decision(subject: NodeGeneration(node: id, generation: 1), isAccepted: true)
+        let hello = GossipHello(
+            nonce: 1,
+            joined: false,
+            seesReceiver: false,
+            hash: 0,
+            seedListHash: 1,
+            clusterName: String(repeating: "c", count: 64),
+            settings: "",
+            record: record,
+            affiliation: GossipAffiliation(clusterID: 1, namesReceiver: false, decision: decision),
+            group: GossipGroup(tag: 7, listing: Array(repeating: v6, count: GossipGroup.listingMax))
+        )
+        let datagram = GossipDatagram(
+            clusterTag: 1,
+            sender: id,
+            senderGeneration: 1,
+            target: nil,
+            message: .hello(hello)
+        )
+        let bytes = datagram.encoded()
+        #expect(bytes.count <= MembershipConfiguration().datagramBytesMax)
+        #expect(try bytes.withUnsafeBytes { try GossipDatagram(decoding: $0) } == datagram)
+    }
+
     @Test func `entries of a later version are skipped`() throws {
         var random = Xoshiro256(seed: 4)
         var datagram = Samples.datagram(&random)

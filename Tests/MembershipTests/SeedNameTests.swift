@@ -1,5 +1,6 @@
 import ClusterCore
 import MembershipSimulation
+import TestSupport
 import Testing
 
 @testable import Membership
@@ -56,6 +57,48 @@ import Testing
             #expect(sizes.allSatisfy { $0 >= 3 }, "seed \(seed): \(sizes)")
         }
         simulator.expectAgreement(up: 5, withinMilliseconds: 15_000, "seed \(seed)")
+    }
+
+    @Test(arguments: [(10, 8), (12, 2), (20, 8)])
+    func `a group forms although its name shows each machine other ones`(count: Int, answerSize: Int) {
+        var simulator = group(count, seed: 4) { index in (1...answerSize).map { (index + $0) % count } }
+        simulator.expectAgreement(up: count, withinMilliseconds: 10_000)
+    }
+
+    @Test func `machines that the name shows to nobody join the others`() {
+        var simulator = group(7, seed: 5) { $0 < 4 ? [0, 1, 2] : [$0 - 1] }
+        simulator.expectAgreement(up: 7, withinMilliseconds: 15_000)
+        #expect(simulator.nodes[3...].allSatisfy { $0.formedCount == 0 })
+    }
+
+    @Test func `a silent machine in one answer delays the bootstrap until no answer has it`() {
+        var simulator = group(4, seed: 6) { $0 == 3 ? [0, 9] : [0, 1, 2, 3] }
+        simulator.run(milliseconds: 10_000)
+        #expect(simulator.nodes.allSatisfy { $0.formedCount == 0 })
+        simulator.names["3/pool"] = [GossipSimulator.endpoint(0)]
+        simulator.expectAgreement(up: 4, withinMilliseconds: 10_000)
+    }
+
+    @Test func `new machines that are shown only each other join the cluster that calls them`() {
+        var simulator = group(3, seed: 7) { _ in [0, 1, 2] }
+        simulator.expectAgreement(up: 3, withinMilliseconds: 5000)
+        simulator.names = ["pool": (0..<6).map(GossipSimulator.endpoint)]
+        simulator.run(milliseconds: 10_000)
+        let configuration = simulator.nodes[0].configuration
+        for index in 3..<6 {
+            simulator.names["\(index)/pool"] = (3..<6).map(GossipSimulator.endpoint)
+            simulator.start(simulator.add(seeds: [Self.seed("pool")], configuration: configuration))
+        }
+        simulator.expectAgreement(up: 6, withinMilliseconds: 15_000)
+        #expect(simulator.nodes[3...].allSatisfy { $0.formedCount == 0 })
+    }
+
+    @Test(.slow) func `a group that does not wait for its whole list forms a second cluster`() {
+        let isCaught = (1...40 as ClosedRange<UInt64>).contains { seed in
+            let outcome = GroupCampaign(seed: seed, rules: .without(\.bootstrapNeedsQuorum)).run()
+            return outcome.breaches.contains { $0.invariant == .clustersMixed }
+        }
+        #expect(isCaught)
     }
 
     @Test func `two parts of a group merge when its name lists both`() {

@@ -77,7 +77,8 @@ package struct Membership: Sendable {
             seeds: seeds,
             remembered: remembered,
             own: own.cluster,
-            limit: configuration.contactsMax,
+            limit: configuration.hasGroupSeed ? SeedContacts.groupMachinesMax : configuration.contactsMax,
+            isGroup: configuration.hasGroupSeed,
             firstNonce: numbers.firstNonce,
             now: now
         )

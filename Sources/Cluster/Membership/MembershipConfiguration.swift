@@ -99,7 +99,7 @@ package struct MembershipConfiguration: Hashable, Sendable {
     package var joinSettleMostMilliseconds: UInt64 = 5000
     /// How many redirects in a row a joining node follows before it waits for its next retry.
     package var joinRedirectsMax = 8
-    /// Seeds plus resolved addresses plus remembered peers that are kept.
+    /// Seeds plus resolved addresses plus remembered peers that are kept. A group has `SeedContacts.groupMachinesMax`.
     package var contactsMax = 64
 
     /// A full exchange with a random member, the backstop of all else.

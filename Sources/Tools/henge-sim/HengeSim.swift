@@ -12,7 +12,7 @@ struct HengeSim: ParsableCommand {
         abstract: "Runs deterministic cluster simulations in virtual time, driven by random seeds.",
         subcommands: [
             Cluster.self, ReplicationControls.self, MembershipCampaign.self, MembershipControls.self,
-            MembershipBenchmarks.self, LogCampaign.self, Fuzz.self, Scale.self,
+            MembershipBenchmarks.self, GroupBootstraps.self, LogCampaign.self, Fuzz.self, Scale.self,
         ],
         defaultSubcommand: Cluster.self
     )

@@ -18,7 +18,7 @@ struct BootstrapQuorum {
         let byMemory = contacts.isAloneInList
         let listHash = contacts.listHash
         var result: [MemberRecord] = []
-        for contact in contacts.contacts where contact.isSeed || (byMemory && contact.isRemembered) {
+        for contact in contacts.contacts where contact.isFounder || (byMemory && contact.isRemembered) {
             guard !contact.isSelf, let answer = freshAnswer(of: contact), answer.seesMe, !answer.joined,
                 answer.supportedVersion >= view.clusterVersion,
                 byMemory || answer.seedListHash == listHash, !result.contains(where: { $0.id == answer.record.id })

@@ -136,7 +136,11 @@ struct Formation: Sendable {
     mutating func setClusterID(_ id: UInt64?) { strangerFilter.clusterID = id }
 
     func makeHello(nonce: UInt32, seesReceiver: Bool, to endpoint: Endpoint, view: MemberView) -> GossipHello {
-        GossipHello(
+        let isBlank = view.stage == .seeking && !configuration.wasMember
+        let group = contacts.groupTag.map { tag in
+            GossipGroup(tag: tag, listing: isBlank ? Array(contacts.list.prefix(GossipGroup.listingMax)) : [])
+        }
+        return GossipHello(
             nonce: nonce,
             joined: view.stage == .joined,
             seesReceiver: seesReceiver,
@@ -147,7 +151,8 @@ struct Formation: Sendable {
             clusterName: configuration.clusterName,
             settings: "",
             record: view.own,
-            affiliation: strangerFilter.affiliation(for: endpoint, contacts: contacts)
+            affiliation: strangerFilter.affiliation(for: endpoint, contacts: contacts),
+            group: group
         )
     }
 
@@ -389,6 +394,7 @@ struct Formation: Sendable {
     /// Ends the search, because the node has formed or joined a cluster.
     mutating func start(isFounder: Bool, now: Instant, using numbers: inout NumberSource) {
         joinPull.end()
+        contacts.endMerging(now: now)
         hasResumed = isFounder && configuration.mayResume
         nextLostCall = now.advanced(byMilliseconds: numbers.jittered(lostSeedIntervalMilliseconds))
         nextLostResolve = now.advanced(byMilliseconds: configuration.lostSeedRetryMilliseconds / 2)

@@ -28,6 +28,8 @@ struct Introductions: Sendable {
         /// It is not part of a cluster, and never was.
         var isBlank = false
         var hasSeeds = true
+        /// Both nodes have one group as their seed.
+        var isOfSameGroup = false
         /// Its seeds name this node.
         var namesThisNode = false
         /// This node's seeds name it. Nil while they are being resolved.

@@ -26,7 +26,7 @@ struct Seed: Sendable {
     func isResolved(since time: Instant) -> Bool { lastLookup.map { $0.began >= time } ?? !isName }
 }
 
-/// An address where a member may be: a seed's, or a remembered peer's.
+/// An address where a member may be: a seed's, a remembered peer's, or one that a group's name has shown to another machine.
 struct SeedContact: Sendable {
     let endpoint: Endpoint
     var isSeed: Bool
@@ -41,9 +41,14 @@ struct SeedContact: Sendable {
     var foreignCluster: String?
     /// The member that has responded at this address since this node joined.
     var memberName: String?
+    /// It is in the listing of a seed, or of a contact for which this holds.
+    var isMerged = false
+
+    /// Whether it is in the list that the founders must agree on.
+    var isFounder: Bool { isSeed || isMerged }
 
     /// A seed's address of the other IP version. It may lead to a cluster, but a bootstrap does not wait for it.
-    var isSpare: Bool { !isSeed && !isRemembered }
+    var isSpare: Bool { !isFounder && !isRemembered }
 
     /// The last answer, unless it is older than the longest backoff.
     func freshAnswer(_ configuration: MembershipConfiguration, now: Instant) -> SeedAnswer? {
@@ -64,10 +69,21 @@ struct SeedAnswer: Sendable {
     var supportedVersion: ClusterVersion
     /// Whether the answer came over TCP.
     var isStreamed: Bool
+    /// The machines that the name of this node's group has shown to the contact.
+    var listing: [Endpoint]
 }
 
 /// The addresses at which a node looks for its cluster, and their last answers.
+///
+/// The name of a group may show each machine only a part of the others. A seeking node therefore adds the machines that
+/// its contacts were shown, until none adds another. Machines that reach each other in this way get the same list. Each
+/// contact reports only its own answer, so a machine leaves the lists when the name no longer shows it to anybody.
 struct SeedContacts: Sendable {
+    /// The most contacts in a group, and so the most machines that can form one together.
+    static let groupMachinesMax = 256
+
+    /// Hash of the only seed if that is a group; otherwise nil.
+    let groupTag: UInt64?
     private(set) var seeds: [Seed]
     private(set) var contacts: [SeedContact] = []
     /// Seeking nodes that are not contacts. They are invited as soon as this node is part of a cluster.
@@ -86,9 +102,11 @@ struct SeedContacts: Sendable {
         remembered: [Endpoint],
         own: Endpoint,
         limit: Int,
+        isGroup: Bool = false,
         firstNonce: UInt32,
         now: Instant
     ) {
+        groupTag = isGroup ? seeds.first.map { KeyHash.hash(Array($0.description.lowercased().utf8)) } : nil
         self.own = own
         self.limit = limit
         self.seeds = []
@@ -140,15 +158,54 @@ struct SeedContacts: Sendable {
         // A failed look-up says nothing about addresses that were good before.
         if addresses.isEmpty && seeds[index].addresses != nil { return }
         seeds[index].addresses = Array(addresses.prefix(limit))
+        refreshContacts(now: now)
+    }
+
+    /// Makes the contacts follow the seeds' addresses and the listings.
+    private mutating func refreshContacts(now: Instant) {
         let all = seeds.flatMap { $0.addresses ?? [] }
         let counted = seeds.flatMap { $0.nodeAddresses(like: own.address) }
-        for index in contacts.indices { contacts[index].isSeed = counted.contains(contacts[index].endpoint) }
+        let merged = mergeListings(from: counted)
+        for index in contacts.indices {
+            contacts[index].isSeed = counted.contains(contacts[index].endpoint)
+            contacts[index].isMerged = merged.contains(contacts[index].endpoint)
+        }
         contacts.removeAll { $0.isSpare && !all.contains($0.endpoint) }
         for endpoint in counted { addContact(endpoint, isSeed: true, isRemembered: false, now: now) }
         for endpoint in all { addContact(endpoint, isSeed: false, isRemembered: false, now: now) }
+        for endpoint in merged { addContact(endpoint, isSeed: false, isRemembered: false, isMerged: true, now: now) }
     }
 
-    private mutating func addContact(_ endpoint: Endpoint, isSeed: Bool, isRemembered: Bool, now: Instant) {
+    /// The further machines in the listings of these, in the listings of those, and so on.
+    private func mergeListings(from first: [Endpoint]) -> [Endpoint] {
+        var (found, known, next) = (first, Set(first), 0)
+        while next < found.count, found.count < limit {
+            let current = found[next]
+            let listing = contacts.first { $0.endpoint == current }?.answer?.listing ?? []
+            for endpoint in listing where known.insert(endpoint).inserted { found.append(endpoint) }
+            next += 1
+        }
+        return Array(found.dropFirst(first.count))
+    }
+
+    /// Drops the contacts that only other machines were shown, because this node is now part of a cluster.
+    mutating func endMerging(now: Instant) {
+        guard groupTag != nil else { return }
+        for index in contacts.indices { contacts[index].answer?.listing = [] }
+        refreshContacts(now: now)
+    }
+
+    func isOfSameGroup(_ hello: GossipHello) -> Bool { groupTag != nil && hello.group?.tag == groupTag }
+
+    private func listing(in hello: GossipHello) -> [Endpoint] { isOfSameGroup(hello) ? hello.group?.listing ?? [] : [] }
+
+    private mutating func addContact(
+        _ endpoint: Endpoint,
+        isSeed: Bool,
+        isRemembered: Bool,
+        isMerged: Bool = false,
+        now: Instant
+    ) {
         if let index = contacts.firstIndex(where: { $0.endpoint == endpoint }) {
             if isSeed { contacts[index].isSeed = true }
             return
@@ -169,7 +226,8 @@ struct SeedContacts: Sendable {
                 backoffMilliseconds: 0,
                 answer: nil,
                 foreignCluster: nil,
-                memberName: nil
+                memberName: nil,
+                isMerged: isMerged
             )
         )
         nextNonce += 1
@@ -211,6 +269,8 @@ struct SeedContacts: Sendable {
     mutating func noteReply(_ hello: GossipHello, isStreamed: Bool, now: Instant) {
         guard let index = contacts.firstIndex(where: { $0.nonce == hello.nonce }) else { return }
         let known = contacts[index].answer?.record
+        let listed = listing(in: hello)
+        let hasNewListing = listed != (contacts[index].answer?.listing ?? [])
         contacts[index].foreignCluster = nil
         contacts[index].answer = SeedAnswer(
             record: hello.record,
@@ -219,8 +279,10 @@ struct SeedContacts: Sendable {
             seesMe: hello.seesReceiver,
             seedListHash: hello.seedListHash,
             supportedVersion: hello.supportedVersion,
-            isStreamed: isStreamed
+            isStreamed: isStreamed,
+            listing: listed
         )
+        if hasNewListing { refreshContacts(now: now) }
         guard known?.id != hello.record.id || known?.generation != hello.record.generation else { return }
         // The sender must learn at once that its hello arrived, and the others that the resolved seed list has changed.
         for other in contacts.indices where contacts[other].answer != nil {
@@ -230,7 +292,8 @@ struct SeedContacts: Sendable {
 
     /// Records an incoming hello, which shows the sender's view. Only a reply proves that this node reaches it.
     mutating func noteCall(_ hello: GossipHello, at endpoint: Endpoint, now: Instant) {
-        var isContact = false
+        let listed = listing(in: hello)
+        var (isContact, hasNewListing) = (false, false)
         for index in contacts.indices {
             let contact = contacts[index]
             if let answer = contact.answer, answer.record.id == hello.record.id {
@@ -238,6 +301,8 @@ struct SeedContacts: Sendable {
                 contacts[index].answer?.joined = hello.joined
                 contacts[index].answer?.seesMe = hello.seesReceiver
                 contacts[index].answer?.seedListHash = hello.seedListHash
+                contacts[index].answer?.listing = listed
+                if answer.listing != listed { hasNewListing = true }
                 if answer.record.generation != hello.record.generation {
                     contacts[index].answer = nil
                     contacts[index].nextTry = now
@@ -248,6 +313,7 @@ struct SeedContacts: Sendable {
             }
         }
         if !isContact { wait(endpoint) }
+        if hasNewListing { refreshContacts(now: now) }
     }
 
     /// Records that a contact belongs to a cluster with another name. Returns whether that is new.
@@ -279,38 +345,40 @@ struct SeedContacts: Sendable {
 
     // MARK: The list as all its nodes see it
 
+    /// The nodes that this node's own seeds name.
+    var list: [Endpoint] { addresses { $0.isSeed } }
+
+    /// The same with the merged listings.
+    private var founders: [Endpoint] { addresses { $0.isFounder } }
+
     /// One address per node: the advertised one for this node and those that answered, and the configured one for the
     /// others.
-    var list: [Endpoint] { list { _ in true } }
-
-    private func list(where isIncluded: (Endpoint) -> Bool) -> [Endpoint] {
-        var endpoints: [Endpoint] = []
-        for contact in contacts where contact.isSeed && isIncluded(contact.endpoint) {
-            let endpoint = contact.isSelf ? own : contact.answer?.record.cluster ?? contact.endpoint
-            if !endpoints.contains(endpoint) { endpoints.append(endpoint) }
-        }
-        return endpoints.sorted()
+    private func addresses(where isIncluded: (SeedContact) -> Bool) -> [Endpoint] {
+        var known: Set<Endpoint> = []
+        return contacts.filter(isIncluded)
+            .map { $0.isSelf ? own : $0.answer?.record.cluster ?? $0.endpoint }
+            .filter { known.insert($0).inserted }
     }
 
     /// How many nodes the list has, and whether this node is one of them.
     var listSize: (total: Int, hasSelf: Bool) {
         if isAloneInList { return (contacts.count { !$0.isSelf && !$0.isSpare } + 1, true) }
-        return (list.count + unresolvedCount, contacts.contains { $0.isSelf && $0.isSeed })
+        return (founders.count + unresolvedCount, contacts.contains { $0.isSelf && $0.isFounder })
     }
 
     /// Equal for equal lists; never 0 for a list.
-    var listHash: UInt64 { seeds.isEmpty ? 0 : Self.hash(of: list, unresolvedCount: unresolvedCount) }
+    var listHash: UInt64 { seeds.isEmpty ? 0 : Self.hash(of: founders, unresolvedCount: unresolvedCount) }
 
     /// The hash of a node that starts now with these seeds. It lacks the earlier addresses of names that no longer resolve.
     var newcomerListHash: UInt64 {
         let current = seeds.filter { $0.addresses?.isEmpty == false && $0.lastLookup?.hasFailed != true }
-        let addresses = list { endpoint in current.contains { $0.names([endpoint]) } }
-        return Self.hash(of: addresses, unresolvedCount: seeds.count - current.count)
+        let named = addresses { contact in contact.isSeed && current.contains { $0.names([contact.endpoint]) } }
+        return Self.hash(of: named, unresolvedCount: seeds.count - current.count)
     }
 
     static func hash(of list: [Endpoint], unresolvedCount: Int = 0) -> UInt64 {
         var hash = KeyHash.mix(UInt64(unresolvedCount) &+ 1)
-        for endpoint in list { hash = KeyHash.hash(Array(endpoint.description.utf8), seed: hash) }
+        for endpoint in list.sorted() { hash = KeyHash.hash(Array(endpoint.description.utf8), seed: hash) }
         return hash | 1
     }
 }

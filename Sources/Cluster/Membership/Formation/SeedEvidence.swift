@@ -23,10 +23,17 @@ struct SeedEvidence {
             || (hasSeeds && node.isBlank && node.seedListHash == contacts.newcomerListHash)
         // A blank node without seeds may be a reinstalled first node, which would otherwise start a second cluster.
         if node.namesThisNode, hasSameSeeds || (isBlank && !hasSeeds) { return true }
-        guard node.isNamed == true else { return node.isNamed }
+        guard node.isNamed == true else { return isBlank && node.isOfSameGroup ? followsGroup(to: node) : node.isNamed }
         if hasSameSeeds || node.namesThisNode || (node.isBlank && !node.hasSeeds) { return true }
         guard isBlank else { return false }
         return node.isBlank ? nil : isChosen(node)
+    }
+
+    /// A blank node takes the cluster of any machine of its group if the name has shown it only blank ones, with which it
+    /// would otherwise form a second cluster. It rejects none, because the next answer may list that machine.
+    private func followsGroup(to node: Introductions.Entry) -> Bool? {
+        let areAllBlank = contacts.contacts.allSatisfy { !$0.isSeed || $0.isSelf || $0.answer?.joined == false }
+        return !node.isBlank && areAllBlank && contacts.unresolvedCount == 0 ? true : nil
     }
 
     /// Whether the seeds of this blank node lead to that node's cluster. Blank seeds have no say.

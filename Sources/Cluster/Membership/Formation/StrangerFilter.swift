@@ -91,7 +91,8 @@ struct StrangerFilter: Sendable {
         let isKnown = before == true || isWelcome || knows(entry, contacts: contacts, view: view)
         entry.isAccepted = isKnown ? true : seedsAccept(entry, contacts: contacts, view: view, now: now)
         // Two blank nodes have nothing to merge. They learn whether their seeds agree, and decide when one has a cluster.
-        let areBothBlank = isBlank(view) && entry.isBlank && (entry.isNamed == true || entry.namesThisNode)
+        let areLinked = entry.isNamed == true || entry.namesThisNode || entry.isOfSameGroup
+        let areBothBlank = isBlank(view) && entry.isBlank && areLinked
         if areBothBlank, entry.isAccepted == false { entry.isAccepted = nil }
         store(entry, wasStranger: wasStranger, output: &output)
         if areBothBlank { return nil }
@@ -142,6 +143,7 @@ struct StrangerFilter: Sendable {
             entry.nonce = contact.nonce
         }
         (entry.clusterID, entry.isBlank) = (hello.affiliation?.clusterID, !hello.joined && !hello.wasMember)
+        entry.isOfSameGroup = contacts.isOfSameGroup(hello)
         entry.hasSeeds = hello.seedListHash != 0
         entry.seedListHash = entry.hasSeeds ? hello.seedListHash : SeedContacts.hash(of: [record.cluster])
         entry.resemblesMember =

@@ -136,6 +136,7 @@ extension GossipMessage {
             buffer.appendInteger(UInt16(hello.record.encodedBytes))
             hello.record.encode(into: &buffer)
             hello.affiliation?.encode(into: &buffer)
+            hello.group?.encode(into: &buffer)
         case .form(let number), .exchangeRequest(let number), .exchangeReply(let number):
             buffer.appendInteger(number)
         case .refuse(let refusal):
@@ -212,6 +213,7 @@ extension GossipHello {
         record = try MemberRecord(encoded: try reader.bytes(length))
         guard (1...64).contains(clusterName.utf8.count), settings.utf8.count <= 200 else { throw MalformedBytes() }
         affiliation = try GossipAffiliation(reader: &reader)
+        group = try GossipGroup(reader: &reader)
     }
 }
 
@@ -244,6 +246,32 @@ extension GossipAffiliation {
         guard flags & 4 != 0 else { return }
         let subject = NodeGeneration(node: try content.nodeID(), generation: try content.integer())
         decision = Decision(subject: subject, isAccepted: flags & 8 != 0, isNamed: flags & 16 != 0)
+    }
+}
+
+/// A group has the form of the entry after the affiliation.
+extension GossipGroup {
+    private static let entryType: UInt8 = 4
+
+    fileprivate func encode(into buffer: inout ByteBuffer) {
+        buffer.append(Self.entryType)
+        buffer.appendInteger(UInt16(listing.reduce(8) { $0 + $1.wireBytes }))
+        buffer.appendInteger(tag)
+        for endpoint in listing { buffer.appendEndpoint(endpoint) }
+    }
+
+    /// Nil, and nothing is read, if no entry of this type follows.
+    fileprivate init?(reader: inout ByteReader) throws(MalformedBytes) {
+        guard try reader.rest().first == Self.entryType else { return nil }
+        _ = try reader.integer(UInt8.self)
+        let length = Int(try reader.integer(UInt16.self))
+        var content = ByteReader(try reader.bytes(length))
+        tag = try content.integer()
+        listing = []
+        while content.remaining > 0 {
+            guard listing.count < Self.listingMax else { throw MalformedBytes() }
+            listing.append(try content.endpoint())
+        }
     }
 }
 
@@ -320,14 +348,9 @@ extension MemberRecord {
 
     /// How many bytes `encoded` has.
     var encodedBytes: Int {
-        func bytes(_ endpoint: Endpoint) -> Int {
-            switch endpoint.address {
-            case .v4: 1 + 4 + 2
-            case .v6: 1 + 16 + 2
-            }
-        }
-        return 16 + 8 + 4 + 4 + 1 + 1 + (1 + name.utf8.count) + (1 + zone.utf8.count) + 4 + bytes(client)
-            + bytes(cluster) + bytes(admin) + 8 + 2 + 8 + 1 + (securedClient.map { bytes($0) } ?? 0)
+        let texts: Int = (1 + name.utf8.count) + (1 + zone.utf8.count)
+        let endpoints: Int = client.wireBytes + cluster.wireBytes + admin.wireBytes + (securedClient?.wireBytes ?? 0)
+        return 16 + 8 + 4 + 4 + 1 + 1 + texts + 4 + endpoints + 8 + 2 + 8 + 1
     }
 
     /// The record on the wire, and what its hash is taken of.
@@ -399,6 +422,11 @@ extension MemberRecord {
             throw MalformedBytes()
         }
     }
+}
+
+extension Endpoint {
+    /// How many bytes `appendEndpoint` writes.
+    fileprivate var wireBytes: Int { address.isV4 ? 1 + 4 + 2 : 1 + 16 + 2 }
 }
 
 extension ByteBuffer {

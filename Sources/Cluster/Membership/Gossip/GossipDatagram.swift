@@ -113,6 +113,19 @@ package struct GossipHello: Hashable, Sendable {
     package var record: MemberRecord
     /// Nil from a program that is too old.
     package var affiliation: GossipAffiliation?
+    /// Nil unless the sender's seed is a group.
+    package var group: GossipGroup?
+}
+
+/// What a hello says about the name that lists the machines of its sender's group.
+package struct GossipGroup: Hashable, Sendable {
+    /// So many IPv6 addresses fit into a datagram with the longest hello.
+    static let listingMax = 32
+
+    /// Hash of the name and its port.
+    package var tag: UInt64
+    /// The machines that the name has shown to the sender. Empty unless the sender is blank.
+    package var listing: [Endpoint]
 }
 
 /// The evidence in a hello on whether its sender and its receiver belong to one cluster.
