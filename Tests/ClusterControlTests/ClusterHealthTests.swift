@@ -166,6 +166,14 @@ import Testing
         #expect(health.advice?.hasPrefix("check the CPU limit") == true)
     }
 
+    @Test(arguments: [true, false])
+    func `a group names the voters that it no longer lists, and forms only if it must`(isQuorumLost: Bool) {
+        var condition = Self.stopped(by: .missing(names: ["n2", "n3"]))
+        condition.unlistedVoters = UnlistedVoters(group: "pool", names: ["n2"], survivor: isQuorumLost ? "n1" : nil)
+        expect(condition.health.reason, mentions: "pool no longer lists n2")
+        expect(condition.health.advice, mentions: isQuorumLost ? "'henge form' on n1" : "start n2 and n3")
+    }
+
     @Test func `the advice names the missing members`() {
         let advice = Self.lost(1, 2, of: Self.cluster(3))
         expect(Self.changed(advice) { $0.hasLease = false }.health.advice, mentions: "start n2 or n3")

@@ -60,6 +60,16 @@ extension Membership {
     /// The seeds' addresses, each with its last answer.
     package var seedContacts: [MembershipSeeking.Contact] { formation.seedContacts(view: view) }
 
+    /// The name of the group that is this node's seed; nil with other seeds.
+    package var groupName: String? { formation.groupName }
+
+    /// Whether that name no longer lists the machine with this cluster address; see `GroupHistory`.
+    package func groupOmits(_ endpoint: Endpoint, now: Instant) -> Bool {
+        guard configuration.hasGroupSeed else { return false }
+        let living = members.filter { $0.liveness == .alive }.map(\.cluster)
+        return formation.groupHistory.omits(endpoint, living: living, now: now)
+    }
+
     /// Whether this node may create a new cluster log: not if it was a member, or has heard from a former member.
     package var mayFound: Bool { formation.mayFound }
 

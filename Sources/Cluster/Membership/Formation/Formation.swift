@@ -47,6 +47,7 @@ struct Formation: Sendable {
     private var nextLostCall: Instant
     /// When a member that is alone, or in a group, resolves the seeds' names again.
     private var nextLostResolve: Instant
+    private(set) var groupHistory = GroupHistory()
 
     init(_ configuration: MembershipConfiguration, contacts: SeedContacts, now: Instant) {
         _configuration = Boxed(configuration)
@@ -67,6 +68,9 @@ struct Formation: Sendable {
     // MARK: Queries
 
     var contactCount: Int { contacts.contacts.count }
+
+    /// Nil unless the seed is a group.
+    var groupName: String? { configuration.hasGroupSeed ? contacts.seeds.first?.host.host : nil }
 
     /// Whether this node may create a new cluster log.
     var mayFound: Bool { bootstrap.mayFound }
@@ -533,6 +537,7 @@ struct Formation: Sendable {
         output: inout MembershipOutput
     ) {
         contacts.resolved(seed, to: addresses, now: now)
+        if configuration.hasGroupSeed { groupHistory.note(addresses.isEmpty ? [] : contacts.list, now: now) }
         for entry in strangerFilter.unaccepted(now: now) {
             switch strangerFilter.review(entry, contacts: contacts, view: view, now: now, output: &output) {
             case .unchanged: break

@@ -100,7 +100,13 @@ extension ClusterCondition {
             ClusterHealth(
                 level: .down,
                 sentence: "no quorum: " + sentence,
-                reason: Self.joined(reason, starvation, slowness, "writes fail and reads miss on this node"),
+                reason: Self.joined(
+                    reason,
+                    unlistedVoters?.sentence,
+                    starvation,
+                    slowness,
+                    "writes fail and reads miss on this node"
+                ),
                 advice: advice
             )
         }
@@ -109,7 +115,7 @@ extension ClusterCondition {
             return down(
                 absent.isEmpty ? "this node cannot reach the voters" : count,
                 "\(quorum), and \(who) \(names.count == 1 ? "does" : "do") not answer",
-                starvationRemedy ?? """
+                starvationRemedy ?? unlistedVoters?.remedy ?? """
                     start \(Self.list(names: names, word)), or see 'henge form --help' if permanently lost; if running, \
                     open the cluster port in both directions
                     """

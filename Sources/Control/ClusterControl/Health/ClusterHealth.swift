@@ -109,6 +109,8 @@ package struct ClusterCondition: Hashable, Sendable {
     package var isEnding = false
     /// Why this node has no lease, if known.
     package var quorumTrouble: QuorumTrouble?
+    /// Nil while this node has a lease.
+    var unlistedVoters: UnlistedVoters?
     /// This node keeps its client port closed for longer than usual, until its replicas and the voters are in place.
     package var awaitsReplicas = false
     /// A sentence for each member whose own `replicas` or `partition` differs from the cluster's.

@@ -99,6 +99,9 @@ extension StatusView {
         condition.settingsBeingAdopted = settingsBeingAdopted(cluster, now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(cluster, now: now.instant) }
         condition.quorumTrouble = quorumTrouble(cluster, now: now.instant)
+        if !condition.hasLease {
+            condition.unlistedVoters = UnlistedVoters(cluster, memory: recovery.memory, now: now.instant)
+        }
         condition.mayGoOnAlone = !cluster.isSafe
         if case .seeking(let seeking) = cluster.membership.phase { condition.seeking = seeking.text }
         condition.mayForceBootstrap = AdminChecks.outcomeOfForming(cluster, now: now) == .accepted

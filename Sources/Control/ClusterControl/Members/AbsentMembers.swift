@@ -10,7 +10,8 @@ import SliceTable
 ///
 /// A terminated machine cannot be told from one that is cut off. Two sides that have forgotten each other would never merge,
 /// so a member is forgotten only if it cannot be serving in a log that this one has left, and only when the cluster no
-/// longer needs its vote or its items.
+/// longer needs its vote or its items. In a group the sides meet again through its name, so there a member that `henge form`
+/// has left behind is forgotten once the name omits it.
 struct AbsentMembers: Sendable {
     /// At most one member is forgotten in this time.
     private static let intervalMilliseconds: UInt64 = 1000
@@ -32,8 +33,11 @@ struct AbsentMembers: Sendable {
             cluster.isSafe || !cluster.configuration.rules.forgetsOnlyWhenSafe
         else { return nil }
         let due = members.first { record in
-            record.liveness == .down && cluster.membership.downMilliseconds(of: record.id, now: now) >= delay
-                && isDispensable(record, cluster) && !mayBeInEarlierBranch(record.id, cluster)
+            guard record.liveness == .down, isDispensable(record, cluster) else { return false }
+            if mayBeInEarlierBranch(record.id, cluster) {
+                return cluster.membership.groupOmits(record.cluster, now: now)
+            }
+            return cluster.membership.downMilliseconds(of: record.id, now: now) >= delay
         }
         guard let due else { return nil }
         let (table, copies) = (cluster.log.table, cluster.ring.ownerCount)
