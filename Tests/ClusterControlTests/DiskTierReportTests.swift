@@ -116,14 +116,13 @@ import Testing
 
     // MARK: - Drains
 
-    /// The refusal to drain the first of three members, whose 1 GiB of memory is full. It has 60 GiB on disk unless
-    /// `leaving` says otherwise.
-    private func refusal(
+    /// Three members with full memory. The first leaves, with 60 GiB on disk unless `leaving` says otherwise.
+    private func members(
         others: DiskTierReport?,
         leaving: DiskTierReport = tier(live: 60 << 30),
         items: UInt64 = 1 << 20
-    ) -> AdminRefusal? {
-        let members = (1...3).map { (id: UInt32) in
+    ) -> [MemberView] {
+        (1...3).map { (id: UInt32) in
             var (record, report) = (MemberRecord.sample(id), NodeReport())
             (record.lifecycle, record.memoryBytes) = (.up, 1 << 30)
             (report.items, report.bytes, report.diskTier) = (items, 1 << 30, id == 1 ? leaving : others)
@@ -136,26 +135,34 @@ import Testing
                 desiredSlices: 0
             )
         }
-        return DrainPlan.refusal(of: members[0], among: members, replicas: 1, isForced: false)
     }
 
-    @Test func `a drain needs room for the items on disk, and finds it on the other disks`() {
-        func tooLittle(_ free: UInt64) -> AdminRefusal {
-            .tooLittleSpace(name: "n1", storedBytes: 61 << 30, freeBytes: free)
-        }
-        #expect(refusal(others: Self.tier(live: 60 << 30)) == nil)
-        #expect(refusal(others: Self.tier(live: 80 << 30)) == tooLittle(40 << 30))
-        #expect(refusal(others: nil) == tooLittle(0))
+    /// What the second member's disk can take of the first member's items.
+    private func room(_ members: [MemberView]) -> Int {
+        RoomEstimate.diskRoom(members[1].record, members[1].report, for: members[0].report)
+    }
+
+    @Test func `a drain of full nodes needs force only if too few remain`() {
+        let full = members(others: nil)
+        let tooFew = AdminRefusal.tooFewNodes(remaining: 2, replicas: 2)
+        #expect(DrainPlan.refusal(of: full[0], among: full, replicas: 1, isForced: false) == nil)
+        #expect(DrainPlan.refusal(of: full[0], among: full, replicas: 2, isForced: false) == tooFew)
+        #expect(DrainPlan.refusal(of: full[0], among: full, replicas: 2, isForced: true) == nil)
+    }
+
+    @Test func `a drain finds room on the other disks`() {
         var other = Self.tier(live: 10 << 30)
         other.usedBytes = other.sizeBytes
-        #expect(refusal(others: other) == nil)
-        other.state = .failing
-        #expect(refusal(others: other) == tooLittle(0))
+        var failing = other
+        failing.state = .failing
+        let tiers: [DiskTierReport?] = [Self.tier(live: 60 << 30), Self.tier(live: 80 << 30), nil, other, failing]
+        let gibibytes: [Int] = tiers.map { room(members(others: $0)) >> 30 }
+        #expect(gibibytes == [40, 20, 0, 65, 0])
     }
 
     @Test func `a disk is no room for small items, or if memory cannot refer to more of them`() {
-        #expect(refusal(others: Self.tier(), leaving: Self.tier()) == nil)
-        #expect(refusal(others: Self.tier(), leaving: Self.tier(), items: 10 << 20) != nil)
-        #expect(refusal(others: Self.tier(items: 13 << 20)) != nil)
+        #expect(room(members(others: Self.tier(), leaving: Self.tier())) > 1 << 30)
+        #expect(room(members(others: Self.tier(), leaving: Self.tier(), items: 10 << 20)) == 0)
+        #expect(room(members(others: Self.tier(items: 13 << 20))) == 0)
     }
 }

@@ -94,6 +94,16 @@ class FullCacheTest(RollingTest):
             self.nodes.drain("n4")
 
     @support.long
+    def test_a_drain_without_room_says_what_it_evicts(self) -> None:
+        cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed)
+        cache.fill_and_age(self.nodes.clients())
+        self.nodes.wait_settled()
+        done = self.nodes.run("drain", "n3", "--yes", via="n1", timeout=180)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        # Two of three nodes keep about two thirds.
+        self.assertRegex(done.stderr, r"evicts about [1-4]\d% of the items")
+
+    @support.long
     def test_a_fenced_node_fetches_only_what_was_written_meanwhile(self) -> None:
         cache = FullCache(self.generator, CAPACITY_BYTES, seed=support.seed, values=Values.of(300))
         cache.fill(self.nodes.clients(), 0.5)

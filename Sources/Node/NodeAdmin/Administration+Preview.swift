@@ -71,7 +71,7 @@ extension Administration {
             let (free, size) = (Readable.bytes(taker.freeBytes), Readable.bytes(taker.memoryBytes + taker.diskBytes))
             return "\(taker.name) \(free) of \(size) free" + (taker.diskBytes > 0 ? " with its disk" : "")
         }
-        let lines: [Preview.Line] = [
+        var lines: [Preview.Line] = [
             .init(
                 "moves",
                 """
@@ -83,7 +83,11 @@ extension Administration {
             .init("memory", memory.joined(separator: ", ")),
             .init("after", "\(plan.after.level.rawValue): \(plan.after.sentence)"),
         ]
-        let mayLose = force || plan.takers.contains { $0.freeBytes < 0 }
+        if let eviction = plan.eviction {
+            let text = "about \(eviction.percent)% of the items (\(Readable.bytes(eviction.bytes))), for lack of room"
+            lines.insert(.init(Preview.evictionLabel, text), at: lines.count - 1)
+        }
+        let mayLose = force || plan.eviction != nil
         return Preview(lines: lines, command: command, confirmation: mayLose ? name : nil)
     }
 

@@ -23,6 +23,9 @@ package struct Preview: Codable, Hashable, Sendable {
         }
     }
 
+    /// The label of the line that says how much a drain evicts.
+    package static let evictionLabel = "evicts"
+
     /// Empty where it is refused.
     @Reported package var lines: [Line]
     /// Why a safety check would refuse it, and what to do. There is no confirmation prompt then.

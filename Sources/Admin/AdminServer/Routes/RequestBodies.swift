@@ -19,7 +19,7 @@ package struct NodeChoice: Codable, Sendable {
 package struct DrainRequest: Codable, Sendable {
     /// A name or an address.
     package var node: String
-    /// Proceed even if too few replicas or too little memory would remain.
+    /// Proceed even if too few nodes for the replicas would remain.
     package var force: Bool?
 
     package init(node: String, force: Bool) {

@@ -9,12 +9,15 @@ struct Drain: ContextCommand {
     static let configuration = CommandConfiguration(
         commandName: "drain",
         abstract: "Move all data off a node, then shut the node down.",
-        discussion: "The drain runs in the cluster, so it continues if this command is interrupted or times out."
+        discussion: """
+            The drain runs in the cluster, so it continues if this command is interrupted or times out. If the other nodes \
+            lack the room, they evict items, and the command says how many.
+            """
     )
 
     @Argument(help: "the node's name or address", completion: .node) var target: String
     @OptionGroup var client: ClientOptions
-    @Flag(name: .long, help: "drain even if too few replicas or too little memory would remain") var force = false
+    @Flag(name: .long, help: "drain even if too few nodes for the replicas would remain") var force = false
     @Flag(name: .long, help: "return as soon as the drain has started") var detach = false
     @OptionGroup var operation: OperationOptions
 
@@ -28,8 +31,14 @@ struct Drain: ContextCommand {
             try await asked.preview(.drain, target: target, force: force)
         }
         guard isApproved else { return .done }
+        // A prompt has shown the preview already.
+        var preview: Preview?
+        if !operation.asks(in: context) { preview = try? await asked.preview(.drain, target: target, force: force) }
         let status = try await asked.get(api.status)
         let task = try await asked.post(api.drain, .init(node: target, force: force))
+        if let line = preview?.lines.first(where: { $0.label == Preview.evictionLabel }) {
+            context.remark("the drain evicts \(PlainText.safe(line.text))")
+        }
         var progress = Progress(task: task, context: context, output: operation.output)
         if detach {
             try progress.detached()

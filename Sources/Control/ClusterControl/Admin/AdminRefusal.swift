@@ -45,9 +45,6 @@ package enum AdminRefusal: Error, Hashable, Sendable {
     case drainWhileNotUp(Lifecycle)
     case noOtherNode
     case tooFewNodes(remaining: Int, replicas: Int)
-    case tooLittleMemory(name: String, storedBytes: UInt64, freeBytes: UInt64)
-    /// The same where a disk tier is involved.
-    case tooLittleSpace(name: String, storedBytes: UInt64, freeBytes: UInt64)
     case notDraining
     /// The member runs, but cannot follow the cluster log.
     case losesLargePackets(name: String)
@@ -95,17 +92,6 @@ extension AdminRefusal: CustomStringConvertible, CustomDebugStringConvertible {
             """
             \(remaining == 1 ? "1 node" : "\(remaining) nodes") would remain, but each slice needs \
             \(replicas + 1) (primary and replicas); start another node, or pass --force
-            """
-        case .tooLittleMemory(let name, let storedBytes, let freeBytes):
-            """
-            the other nodes have only \(Readable.bytes(Int(clamping: freeBytes))) free, but \(name) stores \
-            \(Readable.bytes(Int(clamping: storedBytes))); add memory or a node, or pass --force
-            """
-        case .tooLittleSpace(let name, let storedBytes, let freeBytes):
-            """
-            the other nodes have only \(Readable.bytes(Int(clamping: freeBytes))) free in memory and on disk, but \
-            \(name) stores \(Readable.bytes(Int(clamping: storedBytes))); add disk space, memory or a node, or pass \
-            --force
             """
         case .losesLargePackets(let name):
             """

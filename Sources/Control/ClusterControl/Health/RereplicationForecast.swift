@@ -50,13 +50,9 @@ struct RereplicationForecast: Sendable {
         return percent >= percentMin ? percent : nil
     }
 
-    /// What a member stores, and what it can add.
     private func roomBytes(of peer: PeerTable.Peer) -> Double {
         guard let record = peer.record else { return 0 }
-        // The index and dead items take a part of the memory, so a store is full before its items fill it.
-        let memory = RoomEstimate.memoryRoom(record, peer.report) - Int(clamping: record.memoryBytes / 8)
-        let disk = RoomEstimate.diskRoom(record, peer.report, for: typical)
-        return Double(peer.report.storedBytes) + Double(max(0, memory)) + Double(disk)
+        return RoomEstimate.totalRoom(record, peer.report, for: typical)
     }
 
     /// The warning of `status` while members wait in the ring; nil if their items fit, or none is down yet.

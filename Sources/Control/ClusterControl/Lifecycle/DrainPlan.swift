@@ -16,6 +16,9 @@ package struct DrainPlan: Sendable {
     package var bytes: Int
     package var seconds: Int
     package var takers: [RoomEstimate.Taker]
+    /// The items that the others have no room for, without their replicas, and their share of all items; nil if
+    /// all fit.
+    package var eviction: (bytes: Int, percent: Int)?
     /// The cluster's health after the drain.
     package var after: ClusterHealth
 
@@ -31,6 +34,15 @@ package struct DrainPlan: Sendable {
         let room = RoomEstimate(ring: ring, takers: others.map { ($0.record, $0.report) }, typical: member.report)
         (takers, resyncCount, bytes) = (room.takers, room.resyncCount, room.resyncBytes)
         seconds = 1 + resyncCount / Self.slicesPerSecond + bytes / Self.bytesPerSecond
+        let sliceBytes = Double(member.report.storedBytes) / Double(max(1, member.report.storedSlices))
+        let rooms = places.map { RoomEstimate.totalRoom(others[$0].record, others[$0].report, for: member.report) }
+        let percent = RereplicationForecast.evictedPercent(sliceBytes: sliceBytes, rooms: rooms, replicas: replicas)
+        let itemBytes = sliceBytes * Double(Slice.count)
+        // With unequal zones or weights, one member may evict although all together have room.
+        let excess: Int = room.takers.reduce(0) { $0 + max(0, -$1.freeBytes) }
+        let share = max(Double(percent ?? 0) / 100, Double(excess) / Double(replicas + 1) / max(1, itemBytes))
+        let evicted = itemBytes * min(1, share)
+        eviction = evicted < 1 ? nil : (bytes: Int(evicted), percent: max(1, Int(100 * evicted / itemBytes + 0.5)))
         var condition = Self.condition(of: others.map(\.record), snapshot)
         condition.replicas = replicas
         var known: Set<ArraySlice<UInt16>> = []
@@ -75,20 +87,6 @@ package struct DrainPlan: Sendable {
                 && $0.sickness?.isQuarantined != true
         }
         if others.isEmpty { return .noOtherNode }
-        if isForced { return nil }
-        if others.count <= replicas { return .tooFewNodes(remaining: others.count, replicas: replicas) }
-        let free = others.reduce(0) {
-            $0
-                + UInt64(
-                    max(0, RoomEstimate.memoryRoom($1.record, $1.report))
-                        + RoomEstimate.diskRoom($1.record, $1.report, for: member.report)
-                )
-        }
-        let stored = member.report.storedBytes
-        // The items of a quarantined node that has left the ring were copied already.
-        guard free < stored, member.sickness?.isOutOfRing != true else { return nil }
-        return (others + [member]).contains { $0.report.diskTier != nil }
-            ? .tooLittleSpace(name: record.name, storedBytes: stored, freeBytes: free)
-            : .tooLittleMemory(name: record.name, storedBytes: stored, freeBytes: free)
+        return isForced || others.count > replicas ? nil : .tooFewNodes(remaining: others.count, replicas: replicas)
     }
 }

@@ -84,6 +84,14 @@ package struct RoomEstimate: Sendable {
         return RoomEstimate(ring: ring, takers: takers, typical: fullest, ownedSlices: ownedSlices).fits
     }
 
+    /// The bytes that a member stores, and those that it can add of items like another member's.
+    static func totalRoom(_ record: MemberRecord, _ report: NodeReport, for typical: NodeReport) -> Double {
+        // The index and dead items take a part of the memory, so a store is full before its items fill it.
+        let memory = memoryRoom(record, report) - Int(clamping: record.memoryBytes / 8)
+        let disk = diskRoom(record, report, for: typical)
+        return Double(report.storedBytes) + Double(max(0, memory)) + Double(disk)
+    }
+
     static func memoryRoom(_ record: MemberRecord, _ report: NodeReport) -> Int {
         let used = report.bytes &+ UInt64((report.diskTier?.items ?? 0) * stubBytes)
         return Int(clamping: record.memoryBytes) - Int(clamping: used)

@@ -423,13 +423,7 @@ extension World {
             return process.backlog.append(.application { [unowned self] in self.order(order, index) })
         }
         let thread = process.threads[0]
-        var outcome = tell(process) { $0.carryOut(order, &$1) }
-        // The operator accepts evictions, so that full caches are drained too.
-        switch outcome {
-        case .refused(.tooLittleMemory), .refused(.tooLittleSpace):
-            outcome = tell(process) { $0.carryOut(.drainByForce, &$1) }
-        default: break
-        }
+        let outcome = tell(process) { $0.carryOut(order, &$1) }
         if case .refused(let refusal) = outcome {
             log("\(nodes[index].name) is told: \(order), and refuses: \(refusal)")
             monitor.refusals.append(refusal.description)
