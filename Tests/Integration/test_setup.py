@@ -344,6 +344,22 @@ class InitTest(Directories):
 
 
 class InstallTest(Directories):
+    def test_a_zone_stays_through_later_runs_and_changed_settings(self) -> None:
+        self.init("--app", "shop")
+        for bundle, source, name in (
+            ("node.bundle", "node.toml", "henge.toml"),
+            ("shop.bundle", "apps/shop/gateway.toml", "gateway-shop.toml"),
+        ):
+            self.install(bundle, "--zone", "east-1a")
+            (self.source / source).write_text("workers = 2\n" + (self.source / source).read_text())
+            self.henge("init")
+            for arguments, zone in (((), "east-1a"), (("--zone", "b"), "b"), (("--zone", ""), None), ((), None)):
+                self.install(bundle, *arguments)
+                settings = tomllib.loads((self.host / name).read_text())
+                self.assertEqual((settings.get("zone"), settings["workers"]), (zone, 2))
+            with self.unchanged(self.host):
+                self.assertIn("zone", self.install(bundle, "--zone", "z" * 64, code=2))
+
     def test_a_dry_run_and_a_repetition_change_nothing(self) -> None:
         self.init("--app", "shop")
         self.host = self.top / 'a "b" é\\'

@@ -16,6 +16,8 @@ struct Installation {
         var olderFiles: [String: Int]?
         /// The group of a gateway's `ClientSocket`.
         var socketGroup: UInt32?
+        /// The last value of `--zone`, which takes the place of the bundle's setting.
+        var zone: String?
 
         static func read(_ path: String) throws -> Record? {
             try Files.decoded(path, remedy: "remove it, and 'henge setup' asks about each file")
@@ -61,17 +63,21 @@ struct Installation {
     private(set) var steps: [Step] = []
 
     /// Throws if the machine has this node or gateway for another cluster.
+    ///
+    /// - Parameter zone: nil keeps that of the previous run, and an empty one removes it.
     init(
         _ bundle: SetupBundle,
         into instance: Instance,
         previous: Record?,
         node: LocalNode?,
-        socket: ClientSocket?
+        socket: ClientSocket?,
+        zone: String?
     ) throws {
         let manifest = bundle.manifest
         (self.instance, self.previous, self.socket) = (instance, previous, socket)
         record = Record(cluster: manifest.cluster, revision: manifest.revision, node: node?.host, files: [:])
         record.socketGroup = socket?.group.id
+        record.zone = zone == "" ? nil : zone ?? previous?.zone
         if let previous, previous.cluster != manifest.cluster {
             throw CommandError(
                 .refused,
@@ -82,7 +88,8 @@ struct Installation {
                 """
             )
         }
-        let settings = instance.settingsFile(of: bundle, node: node, socket: socket)
+        var settings = instance.settingsFile(of: bundle, node: node, socket: socket)
+        if let zone = record.zone { settings.set("zone", to: .string(zone)) }
         for (file, text) in bundle.files {
             let path = instance.path(of: file)
             let present = try Files.bytes(path)

@@ -47,6 +47,12 @@ struct SetupCommand: ContextCommand {
             valueName: "GROUP"
         )
     ) var socketGroup: String?
+    @Option(
+        help: ArgumentHelp(
+            "this machine's availability zone or rack; by default that of the last run, and an empty value removes it",
+            valueName: "ZONE"
+        )
+    ) var zone: String?
     @Flag(help: "print what would be done, and change nothing") var dryRun = false
     @Flag(name: .shortAndLong, help: "replace changed files without asking; a copy stays as 'FILE.replaced'") var yes =
         false
@@ -172,7 +178,14 @@ struct SetupCommand: ContextCommand {
             previous: previous?.socketGroup,
             environment: context.environment
         )
-        var installation = try Installation(bundle, into: instance, previous: previous, node: local, socket: socket)
+        var installation = try Installation(
+            bundle,
+            into: instance,
+            previous: previous,
+            node: local,
+            socket: socket,
+            zone: zone
+        )
         try installation.requireOwnData(installation.settings(on: context.host))
         try decide(&installation, context)
         let settings = try installation.settings(on: context.host)
