@@ -18,20 +18,19 @@ import Testing
 
     @Test(
         arguments: [
-            ("10.0.0.1", .v4(0x0a00_0001), "10.0.0.1"), ("010.000.00.001", .v4(0x0a00_0001), "10.0.0.1"),
-            ("192.168.099.100", .v4(0xc0a8_6364), "192.168.99.100"),
+            ("10.0.0.1", .v4(0x0a00_0001), "10.0.0.1"),
             ("2001:0DB8:0:0:0:0:0:001", .v6(0x2001_0db8_0000_0000, 1), "2001:db8::1"),
-            ("::ffff:010.0.0.1", .v6(0, 0xffff_0a00_0001), "::ffff:10.0.0.1"),
             ("::ffff:a00:1", .v6(0, 0xffff_0a00_0001), "::ffff:10.0.0.1"),
         ] as [(String, IPAddress, String)]
     )
-    func `leading zeros do not change an address`(text: String, address: IPAddress, printed: String) {
+    func `an address is printed in its shortest form`(text: String, address: IPAddress, printed: String) {
         #expect(IPAddress(text) == address)
         #expect(address.description == printed)
     }
 
     @Test(arguments: [
         "", "0010.0.0.1", "0x10.0.0.1", "10.1", "1..2.3", "1.2.3.4 ", "1.2.3.4\0x", "fe80::1%eth0", "db1",
+        "127.0.0.010", "192.168.099.100", "::ffff:010.0.0.1",
     ])
     func `other forms are not addresses`(text: String) {
         #expect(IPAddress(text) == nil)

@@ -1,5 +1,6 @@
 import ClusterCore
 import HengeCommands
+import Settings
 
 /// The rules for names, which end up in paths, unit names, settings and certificates.
 enum Names {
@@ -45,9 +46,8 @@ enum Names {
     private static func domain(_ given: String) -> String? {
         let name = (given.hasSuffix(".") ? String(given.dropLast()) : given).lowercased()
         let labels = name.split(separator: ".", omittingEmptySubsequences: false)
-        // A numeric last label is a mistyped address.
-        let isValid =
-            name.utf8.count <= 253 && labels.allSatisfy(isLabel) && labels.last?.allSatisfy(\.isNumber) == false
+        let isName = IPAddress(name) == nil && HostAndPort(host: name, port: 0).hasValidHost
+        let isValid = isName && name.utf8.count <= 253 && labels.allSatisfy(isLabel)
         return isValid ? name : nil
     }
 

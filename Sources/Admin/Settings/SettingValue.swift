@@ -171,7 +171,12 @@ package enum SettingValue: Hashable, Sendable {
         if isListener, text.hasPrefix(":"), !text.hasPrefix("::") { text = "*" + text }
         guard var place = HostAndPort(text, defaultPort: defaultPort) else { throw mismatch(wanted) }
         if isListener, place.host == "*" || place.host == "0" { place.host = "0.0.0.0" }
-        guard place.hasValidHost else { throw mismatch(wanted) }
+        guard place.hasValidHost else {
+            let isNumeric = place.host.first?.isNumber == true
+            throw mismatch(
+                wanted + (isNumeric ? "; an IPv4 address has four decimal numbers without leading zeros" : "")
+            )
+        }
         return place
     }
 
@@ -332,14 +337,17 @@ package enum SettingValue: Hashable, Sendable {
 }
 
 extension HostAndPort {
-    /// Whether the host is an IP address or has the form of a host name. The resolver would take a number for an address.
+    /// Whether the host is an IP address or has the form of a host name. That does not end with a number, because the
+    /// resolver would take `127.1`, `127.0.0.010` or `0x7f000001` for an address.
     package var hasValidHost: Bool {
         if IPAddress(host) != nil { return true }
         let labels = (host.hasSuffix(".") ? host.dropLast() : host[...]).split(
             separator: ".",
             omittingEmptySubsequences: false
         )
-        return !host.allSatisfy(\.isNumber)
+        let last = labels.last?.lowercased() ?? ""
+        let isNumber = last.hasPrefix("0x") ? last.dropFirst(2).allSatisfy(\.isHexDigit) : last.allSatisfy(\.isNumber)
+        return !isNumber
             && labels.allSatisfy { label in
                 !label.isEmpty && label.first != "-"
                     && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }

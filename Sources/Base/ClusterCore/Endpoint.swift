@@ -46,11 +46,12 @@ extension IPAddress: CustomStringConvertible {
         return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
     }
 
-    /// Parses an address; names, zones and shortened IPv4 forms are refused. `010.0.0.1` is `10.0.0.1`.
+    /// Parses an address; names, zones and shortened IPv4 forms are refused. So is `010.0.0.1`, which a resolver
+    /// reads as octal.
     public init?(_ text: some StringProtocol) {
         // C would ignore what follows a zero byte.
         guard !text.utf8.contains(0) else { return nil }
-        let text = Self.withoutLeadingZeros(String(text))
+        let text = String(text)
         var (bits, halves) = (UInt32(0), [UInt64(0), 0])
         if caddress_parse(false, text, &bits) {
             self = .v4(UInt32(bigEndian: bits))
@@ -59,16 +60,6 @@ extension IPAddress: CustomStringConvertible {
         } else {
             return nil
         }
-    }
-
-    /// Settings may pad the numbers of an IPv4 address to three digits. `inet_pton` refuses that, and the resolver would
-    /// then read them as octal.
-    private static func withoutLeadingZeros(_ text: String) -> String {
-        let start = text.lastIndex(of: ":").map(text.index(after:)) ?? text.startIndex
-        let numbers = text[start...].split(separator: ".", omittingEmptySubsequences: false).map { number in
-            number.count <= 3 ? number.dropLast().drop { $0 == "0" } + number.suffix(1) : number
-        }
-        return String(text[..<start]) + numbers.joined(separator: ".")
     }
 }
 
