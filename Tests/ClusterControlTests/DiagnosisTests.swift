@@ -52,6 +52,26 @@ import Testing
         expect(slow(300, 301)?.sentence, mentions: "n1 … all other members … 300 ms")
     }
 
+    @Test func `beyond the limit of a replica's deadline, the nodes are too far apart`() {
+        #expect(slow(1, 200)?.sentence.contains("too far apart") == false)
+        for distant in [slow(1, 201), slow(80, 300), slow(300, 301), slow(1, 40, 300)] {
+            expect(distant?.sentence, mentions: "too far apart … 200 ms")
+            #expect(distant?.isSevere == true)
+        }
+    }
+
+    @Test func `a replica's deadline follows only a steady round trip, up to the limit`() {
+        func allowed(_ milliseconds: UInt64...) -> UInt64? {
+            var trips = RoundTrips()
+            for sample in milliseconds { trips.note(nanoseconds: sample * 1_000_000) }
+            return ReplicationLink.allowedMilliseconds(trips)
+        }
+        let found: [UInt64?] = [
+            allowed(150, 150), allowed(1, 300, 300), allowed(152, 190, 155), allowed(400, 400, 400),
+        ]
+        #expect(found == [nil, nil, 150, 200])
+    }
+
     @Test func `a long delay is not called healthy`() {
         var condition = ClusterCondition(members: (1...3).map { .init(name: "n\($0)") }, votes: 3)
         condition.placements = [[0, 1]]

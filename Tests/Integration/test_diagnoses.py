@@ -45,6 +45,7 @@ class DelayTest(NetworkTest):
         cluster.network.set(["n1", "n2"], ["n3"], delay=0.15)
         cluster.network.set(["n3"], ["n1", "n2"], delay=0.15)
         soon("the warning", lambda: "n3 answers slowly" in warnings(cluster))
+        self.assertIn("too far apart", warnings(cluster))
         self.assertGreaterEqual(cluster.member("n3", via="n1")["roundTripMicroseconds"], 300_000)
         self.assertRegex(cluster.run("status", "-o", "wide", via="n1").stdout, r"(?m)RTT$(.|\n)*^n3 .* \d{3}ms$")
         for via, words in (("n1", "n3 answers slowly"), ("n3", "round trips from n3 to all other members")):

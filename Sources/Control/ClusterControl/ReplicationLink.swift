@@ -35,6 +35,8 @@ struct ReplicationLink: Sendable {
     private var compression = CompressionMode.off
     private var isClockAhead = false
     private var confirmsRemovals = false
+    private var roundTrips: [PeerNumber: UInt64] = [:]
+    private var roundTripsDueAt = Instant(nanoseconds: 0)
     /// When the next generation may begin, while it waits for the leases of gateways.
     private var generationDueAt: Instant?
     /// What was last sent about each member, by its number.
@@ -127,6 +129,25 @@ struct ReplicationLink: Sendable {
         if note(confirmsRemovals: confirms) { call.send(.removalsNeedConfirmation(confirms)) }
         let mode = cluster.compression
         if note(compression: mode) { call.send(.compression(mode)) }
+        sendRoundTrips(cluster, &call)
+    }
+
+    /// Sends the round trips that the replicas' deadlines allow for, if they have changed. Checks twice a second.
+    private mutating func sendRoundTrips(_ cluster: borrowing ClusterState, _ call: inout ControlCall) {
+        guard roundTripsDueAt <= call.now.instant else { return }
+        roundTripsDueAt = call.now.instant.advanced(byMilliseconds: 500)
+        var distant: [PeerNumber: UInt64] = [:]
+        for index in cluster.peers.others where !cluster.peers[index].isGone && !cluster.peers.isQuarantined(index) {
+            let trips = cluster.membership.roundTrips(to: cluster.peers[index].nodeGeneration.node)
+            distant[PeerNumber(UInt32(index))] = trips.flatMap(Self.allowedMilliseconds)
+        }
+        if exchange(&roundTrips, with: distant) != distant { call.send(.roundTrips(distant)) }
+    }
+
+    /// The usual round trip up to its limit, in steps of 10 ms so that it rarely changes; nil for a near member.
+    static func allowedMilliseconds(_ trips: RoundTrips) -> UInt64? {
+        guard trips.isSteady, let microseconds = trips.microseconds, microseconds >= 10_000 else { return nil }
+        return min(microseconds / 10_000 * 10, ReplicationConfiguration.roundTripMillisecondsMax)
     }
 
     /// Sends what decides how items are stored, if it has changed.

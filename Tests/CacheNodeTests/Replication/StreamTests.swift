@@ -419,6 +419,23 @@ import Testing
         #expect(cluster.look(2) { $0.counters.resynced } == 0)
     }
 
+    @Test func `a distant replica has two round trips more before it is late`() throws {
+        let cluster = try TestCluster.inSync(3, configuration: .primaryReads)
+        cluster.want([0, 1, 2])
+        cluster.change(0) { shard, _ in shard.core.peers.roundTrips = [PeerNumber(3): 150] }
+        cluster.request(0, .set, keys[0], "a")
+        _ = cluster.take(to: 2)
+        try cluster.run()
+        cluster.pass(399)
+        #expect(cluster.advance(0).isEmpty)
+        #expect(!cluster.recordProposals())
+        cluster.pass(1)
+        #expect(cluster.advance(0) == [PeerNumber(3)])
+        cluster.advanceTwice(0)
+        #expect(cluster.recordProposals())
+        #expect(cluster.answers(0) == [.stored])
+    }
+
     @Test func `who was late is waited for a moment only, and stays a replica of what nobody writes`() throws {
         let cluster = try TestCluster.inSync(3, configuration: .primaryReads)
         cluster.want([0, 1, 2])

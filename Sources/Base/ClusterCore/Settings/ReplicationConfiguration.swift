@@ -1,5 +1,8 @@
 /// Times and bounds of replication; all but `reads` equal on all nodes of a cluster.
 package struct ReplicationConfiguration: Hashable, Sendable {
+    /// The longest usual round trip to a replica that its deadlines allow for. It is below most election timeouts.
+    package static let roundTripMillisecondsMax: UInt64 = 200
+
     /// Replicas beyond the primary.
     package var replicas = 1
     package var partition = PartitionPolicy.auto

@@ -27,6 +27,8 @@ struct SlowMembers: Hashable, Sendable {
     /// The shortest round trip to a slow member, and the shortest to any.
     private let slowMicroseconds: UInt64
     private let nearestMicroseconds: UInt64
+    /// Whether a round trip is longer than the replicas' deadlines allow for.
+    private let areTooFarApart: Bool
 
     /// Nil if no member is slow. A witness is never slow, because no request waits for it.
     ///
@@ -38,7 +40,10 @@ struct SlowMembers: Hashable, Sendable {
             let least = $0.record.zone == own.zone ? Self.nearMicrosecondsMin : Self.farMicrosecondsMin
             return $0.isSteady && $0.microseconds >= least && !$0.record.isWitness && !sick.contains($0.record.name)
         }
-        let outliers = candidates.filter { $0.microseconds / Self.factor >= nearest }
+        let limit = ReplicationConfiguration.roundTripMillisecondsMax * 1000
+        let outliers = candidates.filter {
+            $0.microseconds / Self.factor >= nearest || ($0.microseconds > limit && nearest < Self.farMicrosecondsMin)
+        }
         let areAllSlow =
             nearest >= Self.farMicrosecondsMin && !candidates.isEmpty && !own.isWitness && !sick.contains(own.name)
         guard areAllSlow || !outliers.isEmpty else { return nil }
@@ -46,12 +51,19 @@ struct SlowMembers: Hashable, Sendable {
         ownName = own.name
         slowMicroseconds = outliers.map(\.microseconds).min() ?? nearest
         nearestMicroseconds = nearest
+        areTooFarApart = candidates.contains { $0.microseconds > limit }
     }
 
     /// Whether the delay is too long for the cluster to be called healthy.
-    var isSevere: Bool { slowMicroseconds >= Self.farMicrosecondsMin }
+    var isSevere: Bool { areTooFarApart || slowMicroseconds >= Self.farMicrosecondsMin }
 
     var sentence: String {
+        guard areTooFarApart else { return delays }
+        let limit = ReplicationConfiguration.roundTripMillisecondsMax
+        return "\(delays); the nodes are too far apart, because replicas stay in sync only up to \(limit) ms"
+    }
+
+    private var delays: String {
         let slow = Self.text(slowMicroseconds)
         if names.isEmpty { return "round trips from \(ownName) to all other members take at least \(slow)" }
         return """

@@ -45,6 +45,8 @@ package enum ReplicationCommand: Sendable {
     case removalsNeedConfirmation(Bool)
     /// That member is late by no fault of this node.
     case mayRemoveReplicas(on: PeerNumber, until: Instant)
+    /// The usual round trips to the distant members, in milliseconds.
+    case roundTrips([PeerNumber: UInt64])
     /// The desired placement has changed.
     case ring(Topology)
     /// The cache-aside settings or the sessions have changed. The topology may have no ring yet.

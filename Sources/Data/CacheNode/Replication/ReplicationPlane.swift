@@ -104,6 +104,7 @@ package struct ReplicationPlane: ~Copyable {
         case .interrupt(let peer): shards.withEach { $0.interrupt(peer, &turn) }
         case .removalsNeedConfirmation(let isOn): shards.withEach { $0.core.peers.removals.needsConfirmation = isOn }
         case .mayRemoveReplicas(let peer, let end): shards.withEach { $0.core.peers.removals.confirm(peer, until: end) }
+        case .roundTrips(let milliseconds): shards.withEach { $0.core.peers.roundTrips = milliseconds }
         case .ring(let topology):
             ring = topology
             shards.withEach { $0.follow(topology) }

@@ -12,7 +12,8 @@ enum ReplicaDeadlines {
         _ core: inout ShardCore,
         _ context: Context
     ) -> Bool {
-        let waited = context.now.instant.milliseconds(since: answer.since)
+        let since = start(ofWaitSince: answer.since, slice, core.peers, context)
+        let waited = context.now.instant.milliseconds(since: since)
         guard waited >= core.configuration.lateDeadlineMilliseconds, !slice.state.awaitsReaders else { return false }
         var isKnown = false
         for follower in slice.state.keeper.followers
@@ -21,7 +22,7 @@ enum ReplicaDeadlines {
         {
             let peer = core.peers[slot: follower.replica]
             if waited >= RemovalGate.reportMilliseconds {
-                core.peers.removals.noteWait(for: peer.number, since: answer.since)
+                core.peers.removals.noteWait(for: peer.number, since: since)
             }
             guard peer.isLate || waited >= core.configuration.writeDeadlineMilliseconds else { continue }
             if follower.acknowledged != nil, core.peers.isProgressing(follower.replica, waited: waited, context) {
@@ -37,9 +38,26 @@ enum ReplicaDeadlines {
     static func waitsSince(_ slice: ShardSlice, _ peers: inout PeerDirectory, _ context: Context) -> Instant {
         let since = slice.answers.first?.since ?? context.now.instant
         guard let waits = slice.state.waitsSince, !mayAwaitOffers(slice, since: waits, &peers, context) else {
-            return since
+            return start(ofWaitSince: since, slice, peers, context)
         }
-        return min(since, waits)
+        return start(ofWaitSince: min(since, waits), slice, peers, context)
+    }
+
+    /// From when a wait counts against the deadlines: after two round trips to the slice's farthest replica, as a new
+    /// stream may need them. Never later than now.
+    static func start(
+        ofWaitSince since: Instant,
+        _ slice: ShardSlice,
+        _ peers: PeerDirectory,
+        _ context: Context
+    ) -> Instant {
+        if peers.roundTrips.isEmpty { return since }
+        var longest: UInt64 = 0
+        for slot in slice.view.row.inSync { longest = max(longest, peers.roundTrips[peers[slot: slot].number] ?? 0) }
+        for follower in slice.state.keeper.followers {
+            longest = max(longest, peers.roundTrips[peers[slot: follower.replica].number] ?? 0)
+        }
+        return min(context.now.instant, since.advanced(byMilliseconds: 2 * longest))
     }
 
     /// The lagging replicas that the `RemovalGate` keeps. Reports the wait for them, so that it can open.

@@ -42,7 +42,8 @@ extension SliceKeeper.Situation {
         let isLate = core.peers.isOverdue(since, context) && !awaitsReaders
         let unconfirmed = ReplicaDeadlines.unconfirmed(slice, since: since, &core.peers, now: now)
         if !unconfirmed.isEmpty { waiting = .time }
-        let waited = awaitsReaders ? 0 : slice.answers.first.map { now.milliseconds(since: $0.since) } ?? 0
+        let first = ReplicaDeadlines.start(ofWaitSince: slice.answers.first?.since ?? now, slice, core.peers, context)
+        let waited = awaitsReaders ? 0 : now.milliseconds(since: first)
         if !context.mayServe { core.schedule.noteMissingLease() }
         if !slice.answers.isEmpty, isLate || !late.isEmpty {
             for slot in slice.awaitedReplicas where core.peers.isProgressing(slot, waited: waited, context) {

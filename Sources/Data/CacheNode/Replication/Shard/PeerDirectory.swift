@@ -49,6 +49,8 @@ struct PeerDirectory: Sendable {
     /// Until then a member that has stopped or started may be about to return with its items.
     private(set) var restartAwaitedUntil = Instant(nanoseconds: 0)
     var removals = RemovalGate()
+    /// The usual round trips to the distant members, in milliseconds. Looked up only.
+    var roundTrips: [PeerNumber: UInt64] = [:]
     /// Members that are late or may become so.
     private var watched: Set<PeerNumber> = []
     private var places: [SlotMember] = []
