@@ -5,6 +5,14 @@ import Testing
 @testable import Membership
 
 @Suite struct `Member records` {
+    @Test func `long zones fit into a record and stay distinct`() {
+        let names = ["a", "b"].map { "z" + String(repeating: "é", count: 30) + $0 }
+        let zones = names.map { MemberRecord.zone(named: $0) }
+        #expect(zones[0] != zones[1] && zones.allSatisfy { $0.utf8.count <= MemberRecord.zoneBytesMax })
+        let longest = String(repeating: "z", count: MemberRecord.zoneBytesMax)
+        #expect(MemberRecord.zone(named: longest) == longest)
+    }
+
     @Test func `merge commutes, associates and is idempotent`() {
         var random = Xoshiro256(seed: 11)
         let id = NodeID(high: 1, low: 2)

@@ -32,6 +32,13 @@ package struct MemberRecord: Hashable, Sendable {
     package static let nameBytesMax = 64
     /// The longest zone, in bytes of UTF-8.
     package static let zoneBytesMax = 32
+
+    /// The zone in the records for a configured one. A longer name keeps its start, and gets a hash for the rest.
+    package static func zone(named name: String) -> String {
+        guard name.utf8.count > zoneBytesMax else { return name }
+        let hash = hexadecimal(KeyHash.hash(Array(name.utf8))).prefix(8)
+        return "\(String(decoding: name.utf8.prefix(20), as: UTF8.self))-\(hash)"
+    }
     /// The greatest share of the ring.
     package static let weightMax: UInt32 = 100_000
     /// The most that `releasedParts` can be. It takes three bits of the encoded record.
