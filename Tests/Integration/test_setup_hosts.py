@@ -14,6 +14,7 @@ import subprocess
 import tempfile
 import time
 
+import cloud
 import support
 import test_units
 from documents import TOP, blocks
@@ -24,19 +25,9 @@ from test_setup import applications
 
 INSTALL = "docs/install.md"
 THREE_MACHINES, CHANGE, WITHOUT_ROOT = "Install on three machines", "Change the cluster", "Run without root"
-GROUP = "Run an autoscaling group"
 # The heading of each block that is run here. test_package.py checks that none is left out.
-HEADINGS = (*[THREE_MACHINES] * 4, CHANGE, *[GROUP] * 3, WITHOUT_ROOT)
+HEADINGS = (*[THREE_MACHINES] * 4, CHANGE, *[cloud.HEADING] * 3, WITHOUT_ROOT)
 NAMES = ("cache1", "cache2", "cache3", "cache4", "web")
-# Stands in for the secret store's client. As a function, it takes precedence over one that is installed.
-SECRET_STORE = """aws() {
-    case $2 in
-        create-secret) cp "${6#fileb://}" /srv/secret ;;
-        get-secret-value) base64 -w0 /srv/secret; echo ;;
-        *) return 2 ;;
-    esac
-}
-"""
 
 
 def commands(heading: str) -> list[str]:
@@ -203,7 +194,9 @@ class HostsTest(ClusterTest):
         machines = [self.machine(name) for name in ("i-1f3a", "i-2c07", "i-39b4", "i-4e55", "web")]
         caches, web = machines[:4], machines[4]
         self.addCleanup(Wire(machines).close)
-        init, user_data, scale_in = (SECRET_STORE + text for text in commands(GROUP))
+        programs = cloud.PROGRAMS.lstrip("/")
+        clouds = [cloud.Cloud(each.root / programs, each.name, f"z{at % 3}") for at, each in enumerate(machines)]
+        init, user_data = cloud.PRELUDE + cloud.CREATE, cloud.PRELUDE + "user-data"
         install, _, _, set_up_shop = commands(THREE_MACHINES)
         package = self.package()
         for machine in machines:
@@ -218,8 +211,8 @@ class HostsTest(ClusterTest):
                 records = "".join(f"{NETWORK}{number} {group}\n" for number in numbers)
                 (machine.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n127.0.1.1 {machine.name}\n{records}")
 
-        for machine in caches:
-            shutil.copy(web.root / "srv/secret", machine.root / "srv")
+        for each in clouds[:4]:
+            shutil.copy(clouds[4].secret, each.secret)
         publish(1, 2, 3)
         self.on_all(caches[:3], user_data)
         self.shell(web, f"cd henge-cluster; export SUDO_GID=65534\n{set_up_shop}")
@@ -236,7 +229,9 @@ class HostsTest(ClusterTest):
         renewed = (web.root / "srv/operator/henge-cluster/node.pem").read_text().partition("-----BEGIN PRIVATE")[0]
         self.assertEqual(ssl.get_server_certificate((f"{NETWORK}4", 11_214)), renewed)
         self.shell(caches[3], "henge status --wait --nodes 4 --timeout 3m")
-        self.shell(caches[0], scale_in)
+        clouds[0].begin_termination()
+        completed = {"launch": "CONTINUE", "terminate": "CONTINUE"}
+        nodes.poll("the end of the hook", time.monotonic() + 200, lambda: clouds[0].results() == completed, 0.5)
         self.shell(caches[0], "systemctl stop henge")
         publish(2, 3, 4)
         self.shell(caches[3], "henge status --wait --nodes 3 --timeout 3m")
