@@ -122,6 +122,7 @@ import Testing
         (stopped(by: .forked), "forked", "rejoins automatically"),
         (changed(stopped(by: .electing)) { $0.members[1].syncMilliseconds = 900 }, "slow disk on n2", "--data-dir"),
         (changed(stopped(by: .electing)) { $0.members[1].hasDiskFailed = true }, "disk on n2 has failed", "repair"),
+        (changed(stopped(by: .missing(names: ["n2"]))) { $0.votes = 0 }, "no cluster log yet", "start n2"),
         (stopped(by: nil), "a quorum needs 2 of 3", "restart this node"),
         (changed(cluster(1)) { $0.seeking = "no answer from n2" }, "no answer from n2", "start the seed nodes"),
         (changed(cluster(3)) { $0.withoutPrimary = 9 }, "has not assigned", "restart the leader"),

@@ -95,7 +95,8 @@ extension ClusterCondition {
 
     private var withoutLease: ClusterHealth {
         let count = "\(living.count) of \(members.count) nodes \(living.count == 1 ? "is" : "are") reachable"
-        let quorum = "a quorum needs \(votes / 2 + 1) of \(votes) voters"
+        let quorum =
+            votes == 0 ? "this node has no cluster log yet" : "a quorum needs \(votes / 2 + 1) of \(votes) voters"
         func down(_ sentence: String, _ reason: String?, _ advice: String) -> ClusterHealth {
             ClusterHealth(
                 level: .down,
