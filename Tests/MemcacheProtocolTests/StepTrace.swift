@@ -152,7 +152,7 @@ private func describe(_ request: Request, _ bytes: UnsafeRawBufferPointer) -> St
         words.append("\(request.exptime)")
     case .verbosity, .cacheMemoryLimit:
         words.append("\(request.delta)")
-    case .stats, .crawler, .shutdown, .watch:
+    case .stats, .crawler, .shutdown, .watch, .flushPrefix:
         words.append("<\(text(request.arguments(in: bytes)))>")
     case .configuration:
         if request.keyCount > 0 { words.append("as \(key)") }

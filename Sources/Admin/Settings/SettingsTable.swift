@@ -273,8 +273,8 @@ package enum SettingsTable {
             group: .clients,
             roles: [.node, .gateway],
             scope: .compared,
-            help: "refuse flush_all from this node's clients; 'henge flush' still works",
-            gatewayHelp: "refuse flush_all from this gateway's clients"
+            help: "refuse flush_all and flush_prefix from this node's clients; 'henge flush' still works",
+            gatewayHelp: "refuse flush_all and flush_prefix from this gateway's clients"
         ),
         Setting(
             "client.local-reads",

@@ -13,6 +13,8 @@ package final class FlushFilter: Hashable, Sendable {
     private let exceptionCount: Int
     private let prefixCount: Int
     private let sessions: SessionPrefixes
+    /// Its encoding, which a flush sends for every slice.
+    fileprivate let bytes: [UInt8]
 
     /// - Parameters:
     ///   - prefixes: of keys as clients send them. None stands for all keys.
@@ -27,6 +29,13 @@ package final class FlushFilter: Hashable, Sendable {
         patterns = (exceptions + prefixes).flatMap { [UInt8($0.count)] + $0 }
         (exceptionCount, prefixCount) = (exceptions.count, prefixes.count)
         (self.sessions, self.tenant) = (sessions, tenant)
+        var buffer = ByteBuffer(capacity: 7 + patterns.count + sessions.encodedBytes)
+        buffer.append(tenant == nil ? 0 : 1 as UInt8)
+        if let tenant { buffer.appendInteger(tenant) }
+        for count in [exceptions.count, prefixes.count] { buffer.append(UInt8(count)) }
+        buffer.append(patterns)
+        sessions.append(to: &buffer)
+        bytes = buffer.array()
     }
 
     /// The same for prefixes in UTF-8.
@@ -92,9 +101,7 @@ package final class FlushFilter: Hashable, Sendable {
     }
 
     package static func == (left: FlushFilter, right: FlushFilter) -> Bool {
-        left === right
-            || (left.patterns == right.patterns && left.exceptionCount == right.exceptionCount
-                && left.tenant == right.tenant && left.sessions == right.sessions)
+        left === right || left.bytes == right.bytes
     }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(patterns) }
@@ -102,6 +109,7 @@ package final class FlushFilter: Hashable, Sendable {
     // MARK: The encoding
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        let first = reader.offset
         tenant = try reader.integer(UInt8.self) == 0 ? nil : try reader.integer(UInt32.self)
         (exceptionCount, prefixCount) = (Int(try reader.integer(UInt8.self)), Int(try reader.integer(UInt8.self)))
         let (start, count) = (reader.offset, exceptionCount + prefixCount)
@@ -115,19 +123,14 @@ package final class FlushFilter: Hashable, Sendable {
             throw MalformedBytes()
         }
         sessions = try SessionPrefixes(&reader)
+        bytes = Array(reader.bytes[first..<reader.offset])
     }
 
     /// The layout is: has a tenant `u8`, [tenant `u32`], exceptions `u8`, prefixes `u8`, each of these after its length
     /// `u8`, and the session prefixes.
-    package func append(to buffer: inout ByteBuffer) {
-        buffer.append(tenant == nil ? 0 : 1 as UInt8)
-        if let tenant { buffer.appendInteger(tenant) }
-        for count in [exceptionCount, prefixCount] { buffer.append(UInt8(count)) }
-        buffer.append(patterns)
-        sessions.append(to: &buffer)
-    }
+    package func append(to buffer: inout ByteBuffer) { buffer.append(bytes) }
 
-    package var encodedBytes: Int { (tenant == nil ? 3 : 7) + patterns.count + sessions.encodedBytes }
+    package var encodedBytes: Int { bytes.count }
 }
 
 /// A flush by prefix in one slice: the items that match its filter are gone, unless they are newer than its version.
@@ -137,11 +140,20 @@ package struct FlushRule: Hashable, Sendable {
 
     package init(filter: FlushFilter, version: UInt64) { (self.filter, self.version) = (filter, version) }
 
-    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) { try self.init(&reader, reusing: []) }
+
+    /// - Parameter filters: the rule takes its filter from these if it can, which is much faster than decoding it.
+    package init(_ reader: inout ByteReader, reusing filters: [FlushFilter]) throws(MalformedBytes) {
         version = try reader.integer()
         // There must be room for later versions.
         guard version < 1 << 63 else { throw MalformedBytes() }
-        filter = try FlushFilter(&reader)
+        let rest = UnsafeRawBufferPointer(rebasing: reader.bytes[reader.offset...])
+        if let known = filters.last(where: { rest.starts(with: $0.bytes) }) {
+            _ = try reader.bytes(known.encodedBytes)
+            filter = known
+        } else {
+            filter = try FlushFilter(&reader)
+        }
     }
 
     package func append(to buffer: inout ByteBuffer) {

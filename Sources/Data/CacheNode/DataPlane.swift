@@ -239,7 +239,7 @@ package struct DataPlane: ~Copyable {
         _ turn: inout Turn,
         finish: @escaping (PrefixFlushResult) -> Void
     ) {
-        guard router.hasRoomForFlush else { return finish(.failed) }
+        guard router.admits(.matching(filter)) else { return finish(.failed) }
         router.flush(.administrator(finish), scope: .matching(filter), exptime: 0, &sessions.responder, &turn)
     }
 

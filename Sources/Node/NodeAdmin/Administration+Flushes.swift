@@ -21,8 +21,8 @@ extension Administration {
             throw .refused(
                 check: PrefixFlushRequest.awaitsSweep,
                 detail: """
-                    \(FlushRules.admittedMax) earlier flushes are still being swept, so some of the items remain; \
-                    send the request again
+                    \(FlushRules.admittedMax) or more earlier flushes are still being swept, so some of the items \
+                    remain; send the request again
                     """
             )
         case .failed:

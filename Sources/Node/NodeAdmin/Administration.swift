@@ -25,6 +25,7 @@ package final class Administration: NodeAdministration {
     let nodeSettings: NodeSettings
     let others: MemberReports
     let eventKeeper: EventKeeper
+    private let makeKeyMask: @Sendable () -> KeyMask
     let historyKeeper: HistoryKeeper
     let tenantReporter: TenantReporter
     let localReadSurvey: LocalReadSurvey
@@ -64,7 +65,20 @@ package final class Administration: NodeAdministration {
         self.writer = writer
         isZoneExpected = settings.zone.isEmpty && getenv("HENGE_ZONE") != nil
         others = MemberReports(node: node)
-        eventKeeper = EventKeeper(node: node, others: others, directory: settings.dataDirectory, logger: logger)
+        let separator = settings.prefixSeparator
+        // The node's own prefixes count before the cluster has adopted them.
+        let mask: @Sendable () -> KeyMask = {
+            let sessions = SessionMask(node.shared.topology?.sessions ?? .empty, running.sessions)
+            return KeyMask(sessions, separator: separator, secret: node.shared.activeKey?.material)
+        }
+        makeKeyMask = mask
+        eventKeeper = EventKeeper(
+            node: node,
+            others: others,
+            directory: settings.dataDirectory,
+            logger: logger,
+            keyMask: mask
+        )
         historyKeeper = HistoryKeeper(node: node, others: others, directory: settings.dataDirectory, logger: logger)
         tenantReporter = TenantReporter(node: node, others: others)
         localReadSurvey = LocalReadSurvey(node: node, others: others)
@@ -390,11 +404,7 @@ package final class Administration: NodeAdministration {
         return sum
     }
 
-    /// The node's own prefixes count before the cluster has adopted them.
-    package var keyMask: KeyMask {
-        let sessions = SessionMask(node.shared.topology?.sessions ?? .empty, running.sessions)
-        return KeyMask(sessions, separator: nodeSettings.prefixSeparator, secret: node.shared.activeKey?.material)
-    }
+    package var keyMask: KeyMask { makeKeyMask() }
 
     package func traffic(_ reach: Reach) async -> TrafficReport {
         TrafficReport(sum: await parts(recorder.traffic(), api.traffic, reach))

@@ -177,7 +177,7 @@ enum BinaryRequests {
         case .quit, .noop, .version, .mechanisms: Shape()
         case .authenticate: Shape(key: .needed, hasValue: true)
         case .gets, .gats, .cas, .verbosity, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .metaGet,
-            .metaDebug, .watch:
+            .metaDebug, .watch, .flushPrefix:
             nil
         }
     }
@@ -220,7 +220,8 @@ enum BinaryRequests {
             request.keyLength = 0
             request.keyCount = 0
         case .get, .quit, .noop, .version, .gets, .gats, .cas, .verbosity, .shutdown, .cacheMemoryLimit, .crawler,
-            .refreshCertificates, .metaGet, .metaDebug, .configuration, .mechanisms, .authenticate, .watch:
+            .refreshCertificates, .metaGet, .metaDebug, .configuration, .mechanisms, .authenticate, .watch,
+            .flushPrefix:
             break
         }
     }

@@ -19,7 +19,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case nonNumericValue
     /// The expiry of touch, gat or flush_all is no number.
     case invalidExptime
-    /// flush_all is switched off (`-F`) or the user may not.
+    /// Flushes are switched off (`-F`) or the user may not.
     case flushNotAllowed
     /// shutdown without `-A`.
     case shutdownNotEnabled
@@ -115,6 +115,10 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
     case gatewayDenied
     /// A line beyond its limit; sent before the connection is closed.
     case lineTooLong
+    /// The prefix of flush_prefix ends with `*`.
+    case prefixWildcard
+    /// flush_prefix in a cluster that may still have nodes which lack it.
+    case flushNotFinalized
 
     /// The line, line end included.
     public var line: StaticString {
@@ -167,6 +171,8 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .loginTooLong: "CLIENT_ERROR auth token too long\r\n"
         // Worded unlike memcached's, which clients match.
         case .flushDelayNotAllowed: "CLIENT_ERROR flush_all takes no delay where several share the cache\r\n"
+        case .prefixWildcard: "CLIENT_ERROR a prefix has no wildcards; leave out the *\r\n"
+        case .flushNotFinalized: "SERVER_ERROR flush_prefix needs a finalized upgrade of the cluster\r\n"
         case .passwordUnchecked: "SERVER_ERROR the value may be a password, and cannot be checked now; try again\r\n"
         case .lineTooLong: "CLIENT_ERROR line too long; send fewer or shorter arguments\r\n"
         case .certificatesKept: "SERVER_ERROR the certificate stays as it was; the log says why\r\n"
@@ -190,7 +196,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
             .authenticationFailed
         case .outOfMemoryStoring, .outOfMemoryIncrementing, .crawlerBusy, .crawlerLocked, .tooManyConnections,
             .noPrimary, .nodeLost, .abandoned, .busy, .flushFailed, .listingFailed, .certificatesKept, .tooManyWatchers,
-            .passwordUnchecked:
+            .passwordUnchecked, .flushNotFinalized:
             .outOfMemory
         case .badCommandLine, .badDataChunk, .invalidDelta, .invalidExptime, .shutdownNotEnabled, .invalidShutdownMode,
             .memoryLimitTooSmall, .memoryLimitInBytes, .memoryLimitOutOfBounds, .watchNotAllowed, .statsDetailUsage,
@@ -198,7 +204,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
             .metadumpNotAllowed, .keyDumpNotAllowed, .metadumpPipelined, .keyDumpPipelined, .badClass,
             .crawlerSleepTooLong, .tooManyFlags, .invalidFlag, .duplicateFlag, .undecodableKey, .badToken,
             .invalidInitial, .invalidMetaDelta, .invalidOrDuplicateFlag, .invalidSetMode, .invalidArithmeticMode,
-            .opaqueTooLong, .flushDelayNotAllowed, .watchTopicsUnsupported, .lineTooLong:
+            .opaqueTooLong, .flushDelayNotAllowed, .watchTopicsUnsupported, .lineTooLong, .prefixWildcard:
             .invalidArguments
         }
     }

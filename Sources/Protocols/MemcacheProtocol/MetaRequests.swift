@@ -43,7 +43,7 @@ enum MetaRequests {
             return .accepted(consumed: consumed)
         case .get, .gets, .gat, .gats, .add, .replace, .append, .prepend, .cas, .decrement, .touch, .flushAll, .version,
             .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .configuration,
-            .mechanisms, .authenticate, .watch:
+            .mechanisms, .authenticate, .watch, .flushPrefix:
             preconditionFailure("\(command) has no meta name of its own")
         }
     }

@@ -51,6 +51,8 @@ public struct Request: Sendable {
         case authenticate
         /// Its arguments are read by `WatchQuery`.
         case watch
+        /// Its one argument is the prefix, of 1 to 250 bytes.
+        case flushPrefix
     }
 
     public var command: Command
@@ -111,8 +113,8 @@ public struct Request: Sendable {
         UnsafeRawBufferPointer(rebasing: bytes[valueOffset..<(valueOffset &+ valueLength)])
     }
 
-    /// The rest of the line of stats, lru_crawler, shutdown and watch, without spaces around it; it is kept where
-    /// others have their keys.
+    /// The rest of the line of stats, lru_crawler, shutdown and watch, without spaces around it, or the prefix of
+    /// flush_prefix; it is kept where others have their keys.
     public func arguments(in bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: bytes[keyOffset..<keysEnd])
     }

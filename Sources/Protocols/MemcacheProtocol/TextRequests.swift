@@ -34,6 +34,8 @@ enum TextRequests {
             return parseDelete(&line, consumed: consumed, &request)
         case .flushAll:
             return parseFlush(&line, consumed: consumed, &request)
+        case .flushPrefix:
+            return parseFlushPrefix(&line, consumed: consumed, &request)
         case .verbosity:
             return parseVerbosity(&line, consumed: consumed, &request)
         case .cacheMemoryLimit:
@@ -90,6 +92,8 @@ enum TextRequests {
             if line.equals(name, "verbosity") { return .verbosity }
         case 11:
             if line.equals(name, "lru_crawler") { return .crawler }
+        case 12:
+            if line.equals(name, "flush_prefix") { return .flushPrefix }
         case 13:
             if line.equals(name, "refresh_certs") { return .refreshCertificates }
         case 14:
@@ -296,6 +300,26 @@ enum TextRequests {
             return .refused(Refusal(.invalidExptime, quiet: request.quiet), consumed: consumed)
         }
         request.exptime = seconds
+        return .accepted(consumed: consumed)
+    }
+
+    /// A second prefix or a wildcard is refused, because the client would get `OK` while some of its items stay.
+    private static func parseFlushPrefix(
+        _ line: inout LineCursor,
+        consumed: Int,
+        _ request: inout Request
+    ) -> ParseOutcome {
+        guard let prefix = line.next() else { return badLine(consumed) }
+        request.quiet = line.endsInNoreply(behind: prefix.end)
+        if request.quiet { _ = line.next() }
+        guard prefix.count <= ProtocolLimits.keyBytesMax, line.next() == nil else {
+            return badLine(consumed, quiet: request.quiet)
+        }
+        if line.bytes(of: prefix).last == UInt8(ascii: "*") {
+            return .refused(Refusal(.prefixWildcard, quiet: request.quiet), consumed: consumed)
+        }
+        request.keyOffset = prefix.start
+        request.keysLength = prefix.count
         return .accepted(consumed: consumed)
     }
 

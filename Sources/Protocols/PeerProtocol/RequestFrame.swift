@@ -10,7 +10,7 @@ public import ClusterCore
 ///     payload: key, value
 ///
 /// A `flush` with the flag 1 and no key spares the items of tenants. With the flag 2, its value begins with a
-/// `FlushFilter`.
+/// `FlushFilter`, which is that of clients with the flag 4. See also `prefixFlag`.
 public struct RequestFrame {
     /// What the primary shall do. The values of stores and reads are those of the store's operations.
     public enum Verb: UInt8, Sendable, CaseIterable {
@@ -230,9 +230,10 @@ public struct RequestFrame {
         unique = try fields.integer()
         delta = try fields.integer()
         let length = Int(try fields.integer(UInt8.self))
+        let isPrefix = flags & Self.prefixFlag != 0
         let isKey =
             verb == .flush
-            ? length == 0 || length == StoredKey.prefixBytes : length > 0 || verb == .list
+            ? length == 0 || length == StoredKey.prefixBytes || isPrefix : length > 0 || verb == .list
         guard length <= Self.keyBytesMax, isKey else { throw MalformedBytes() }
         parameters = OperationParameters()
         parameters.options = OperationParameters.Options(rawValue: try fields.integer())
@@ -278,6 +279,9 @@ public struct RequestFrame {
         let start = Frame.fieldsOffset + Int(frame[Frame.headerBytes])
         return UnsafeRawBufferPointer(rebasing: frame[start..<(start + length)])
     }
+
+    /// In the flags of a `flush`: its key is the prefix of a client's `flush_prefix`, in stored form.
+    @inlinable public static var prefixFlag: UInt32 { 8 }
 
     /// Marks the numbers of flushes among those of other requests.
     @inlinable public static var flushBit: UInt64 { 1 << 63 }

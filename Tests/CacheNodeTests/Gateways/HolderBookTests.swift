@@ -49,6 +49,28 @@ import Testing
         #expect(book.isPending(shared, besides: writer, now: now))
     }
 
+    @Test func `a flush of one tenant neither revokes nor delays the grants of another`() throws {
+        _ = lease(1)
+        let holder = try #require(book.grantee(on: HolderLink(worker: 0, number: 1), now: turn.now.instant))
+        var grants = ShardGrants(slices: Slice.count, ReplicationConfiguration(), book: book)
+        var counters = ShardCounters()
+        let before = [grant(1, tenant: 7, to: holder, &grants), grant(2, tenant: 8, to: holder, &grants)]
+        let isPending = grants.revoke(LocalSlice(offset: 0), tenant: 7, &counters, &turn)
+        let after = [grant(3, tenant: 7, to: holder, &grants), grant(4, tenant: 8, to: holder, &grants)]
+        #expect(before == [true, true] && isPending && after == [false, true])
+        #expect(lease(1)?.revoked == [1])
+    }
+
+    private func grant(_ hash: UInt64, tenant: UInt32, to holder: HolderSet, _ grants: inout ShardGrants) -> Bool {
+        let owner = GrantShares.Owner(number: 1)
+        let candidate = ShardGrants.Candidate(holder: holder, owner: owner, reason: .stable, reads: 0, expiry: 0)
+        var counters = ShardCounters()
+        return StoredKey.prefix(of: tenant).withUnsafeBytes { key in
+            let read = KeyRead(RequestFrame(id: 0, epoch: 0, verb: .get, key: key), hash: hash, slice: 0)
+            return grants.add(read, candidate, LocalSlice(offset: 0), slices: 1, &counters, &turn) != nil
+        }
+    }
+
     @Test func `holders beyond the limit get no lease until silent ones are forgotten`() {
         let leased = (1...32_769 as ClosedRange<UInt32>).count { lease($0)?.endMilliseconds != 0 }
         #expect(leased == 32_768 && book.statistics.overflows == 1)

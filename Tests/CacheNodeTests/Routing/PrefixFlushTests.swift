@@ -40,6 +40,11 @@ extension TestWorker {
         let bytes = buffer.array()
         #expect(bytes.count == 8 + filter.encodedBytes)
         #expect(try ByteReader.read(bytes, FlushRule.init) == FlushRule(filter: filter, version: 5))
+        let known = [FlushFilter(prefixes: ["a:"]), filter]
+        let reused = try ByteReader.read(bytes) { reader throws(MalformedBytes) in
+            try FlushRule(&reader, reusing: known)
+        }
+        #expect(reused.filter === filter && reused.version == 5)
         for count in 0..<bytes.count {
             #expect(throws: MalformedBytes.self) { try ByteReader.read(Array(bytes.prefix(count)), FlushRule.init) }
         }
@@ -82,7 +87,7 @@ extension TestWorker {
         #expect([rig.value("u:1"), rig.value("u:2")] == [nil, "fresh"])
     }
 
-    @Test func `a gateway may not flush by prefix`() {
+    @Test func `a gateway may not send a filter`() {
         var frame = RequestFrame(
             id: 1,
             epoch: 0,

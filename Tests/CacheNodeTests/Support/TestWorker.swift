@@ -94,7 +94,8 @@ final class TestWorker {
         lacksQuorum: Bool = false,
         seesQuorum: Bool = true,
         cacheAside: CacheAsideSettings = CacheAsideSettings(),
-        sessions: SessionPrefixes = .empty
+        sessions: SessionPrefixes = .empty,
+        clusterVersion: ClusterVersion = .oldest
     ) -> Topology {
         Topology(
             version: version,
@@ -112,6 +113,7 @@ final class TestWorker {
             epochs: Array(repeating: epoch, count: Slice.count),
             ownerCount: 1,
             desired: Array(repeating: own, count: Slice.count),
+            clusterVersion: clusterVersion,
             needsPrimaryResponses: needsPrimaryResponses,
             lacksQuorum: lacksQuorum,
             seesQuorum: seesQuorum,
@@ -158,7 +160,8 @@ final class TestWorker {
         _ settings: CacheAsideSettings,
         sessions: SessionPrefixes = .empty,
         epoch: UInt32 = 1,
-        primary: PeerNumber? = nil
+        primary: PeerNumber? = nil,
+        clusterVersion: ClusterVersion = .oldest
     ) {
         if let primary { primaries = primaries.map { _ in primary } }
         version += 1
@@ -167,7 +170,8 @@ final class TestWorker {
             primaries,
             epoch: epoch,
             cacheAside: settings,
-            sessions: sessions
+            sessions: sessions,
+            clusterVersion: clusterVersion
         )
         shards.withEach { $0.adoptCacheAside(of: topology, turn.context) }
         plane.adopt(topology, &turn)

@@ -6,7 +6,7 @@ package struct FlushReport: Codable, Hashable, Sendable {
     package var user: String?
     /// The address of a gateway's client that is on another host.
     package var client: String?
-    /// True for the admin API, false for a client's `flush_all`.
+    /// True for the admin API, false for a client's `flush_all` or `flush_prefix`.
     package var byOperator: Bool
     /// False if some slices did not confirm it, so that items may have remained.
     package var complete: Bool
@@ -33,7 +33,8 @@ package struct FlushReport: Codable, Hashable, Sendable {
         func quoted(_ list: [String]) -> String {
             list.isEmpty ? "(hidden)" : list.map { "'\($0)'" }.joined(separator: ", ")
         }
-        var text = (dueUnixMilliseconds == nil ? "" : "delayed ") + (byOperator ? "flush" : "flush_all")
+        let command = byOperator ? "flush" : prefixes == nil ? "flush_all" : "flush_prefix"
+        var text = (dueUnixMilliseconds == nil ? "" : "delayed ") + command
         text += tenant.map { " of \($0)" } ?? (isOfAllTenants ? " of all tenants" : "")
         if let prefixes { text += " with prefix " + quoted(prefixes) }
         if let except { text += " except " + quoted(except) }

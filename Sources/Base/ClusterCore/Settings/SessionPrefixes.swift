@@ -70,6 +70,11 @@ package struct SessionPrefixes: Hashable, Sendable {
     /// Whether a key, as a client sends it, is a session.
     package func matches(_ key: String) -> Bool { Array(key.utf8).withUnsafeBytes { matches($0) } }
 
+    /// Whether a prefix lies within the tenant's sessions.
+    package func contains(prefix: [UInt8], tenant: UInt32) -> Bool {
+        (StoredKey.prefix(of: tenant) + prefix).withUnsafeBytes { matches($0) }
+    }
+
     @inline(never)
     private func matchesInTenant(_ stored: UnsafeRawBufferPointer) -> Bool {
         let number = StoredKey.tenant(of: stored)

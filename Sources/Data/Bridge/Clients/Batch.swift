@@ -104,7 +104,7 @@ extension Request {
         case .crawler: [.list, .read]
         case .stats: keysLength > 0 ? [.list, .read] : []
         case .verbosity, .cacheMemoryLimit, .refreshCertificates: .all
-        case .version, .quit, .noop, .shutdown, .configuration, .mechanisms, .authenticate, .watch: []
+        case .version, .quit, .noop, .shutdown, .configuration, .mechanisms, .authenticate, .watch, .flushPrefix: []
         }
     }
 

@@ -209,6 +209,8 @@ final class Session {
             state = .ending
         // Discovery would lead clients around the bridge.
         case .configuration: refuse(.unknownCommand)
+        // Matching items would stay in memcached, and be moved later.
+        case .flushPrefix: refuse(.unknownCommand)
         // A watcher's connection could not be drained.
         case .watch: refuse(.watchNotAllowed)
         case .shutdown: refuse(.shutdownNotEnabled)

@@ -37,6 +37,7 @@ package struct GatewayAccess: Hashable, Sendable {
             frame.value = UnsafeRawBufferPointer(rebasing: frame.value[..<ListingRequest.headBytes])
         }
         guard rights.isSuperset(of: Self.rights(for: frame)) else { return false }
+        // A filter can name any tenant, and would pass the queue of `flush_prefix`, whose tenant is in the key.
         if frame.verb == .flush, frame.flags & FlushScope.filterFlag != 0 { return false }
         if frame.verb == .flush, flushesTenants { frame.flags &= ~FlushScope.sparesTenantsFlag }
         // The primary applies a summary only to the items of `tenants`, each of which the key may delete anyway.

@@ -87,7 +87,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     @inline(__always)
     var hasRoom: Bool { freeCount > 0 }
 
-    var hasRoomForFlush: Bool { sweeps.hasRoomForFlush }
+    /// Whether there is room for such a flush.
+    func admits(_ scope: FlushScope) -> Bool { sweeps.admits(scope) }
 
     var hasRoomForListing: Bool { sweeps.hasRoomForListing }
 

@@ -37,7 +37,7 @@ extension Request.Command {
         case .metaGet: .metaGet
         case .metaDebug: .inspect
         case .flushAll, .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler,
-            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate, .watch:
+            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate, .watch, .flushPrefix:
             nil
         }
     }

@@ -418,6 +418,7 @@ struct Responder: ~Copyable, RouterDelegate {
             began: now.unixMilliseconds
         )
         note.reach = scope == .all ? .allTenants : scope == .allButTenants ? .allThatKeyAllows : .ownTenant
+        if case .prefix(let prefix, _) = scope { note.prefix = prefix }
         if exptime > Int64(now.unixSeconds) { note.dueUnixSeconds = UInt32(clamping: exptime) }
         return OwedFlushReply(
             session: session,
@@ -536,7 +537,7 @@ extension CommandCounters {
             if reply.status == .number, reply.head.facts?.isCreated != true { decrementHits += 1 }
             if reply.status == .notFound { decrementMisses += 1 }
         case .flushAll, .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler,
-            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate, .watch:
+            .refreshCertificates, .noop, .configuration, .mechanisms, .authenticate, .watch, .flushPrefix:
             preconditionFailure("\(format.command) is not about a key")
         }
     }

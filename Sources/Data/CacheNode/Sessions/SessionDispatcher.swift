@@ -152,7 +152,8 @@ struct SessionDispatcher: ~Copyable {
                 consumed += count
                 responder.counts(of: session).pointee.tooLarge += 1
             case .request(let request, let count):
-                if request.command == .flushAll, !router.hasRoomForFlush {
+                let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
+                if let scope = flushScope(of: request, in: rest, session), !router.admits(scope) {
                     storage.pointee.state.parser.rewind()
                     responder.scheduler.starve(session)
                     return consumed
@@ -162,7 +163,6 @@ struct SessionDispatcher: ~Copyable {
                     storage.pointee.waitsForRequest = true
                     return consumed
                 }
-                let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
                 consumed += count
                 run(request, rest, session, &router, &turn)
                 if session.isListing { advanceListing(session, &router, &turn) }
@@ -550,7 +550,7 @@ struct SessionDispatcher: ~Copyable {
     private func mustWait(_ command: Request.Command, _ session: ClientSession) -> Bool {
         let storage = session.storage
         return switch command {
-        case .flushAll: !storage.pointee.order.isEmpty
+        case .flushAll, .flushPrefix: !storage.pointee.order.isEmpty
         case .noop, .quit: storage.pointee.replies.silentCount > 0
         // Earlier requests must end under the user who sent them.
         case .authenticate: session.hasRequestsUnderWay
@@ -572,7 +572,7 @@ struct SessionDispatcher: ~Copyable {
         case .get, .gets, .gat, .gats, .set, .add, .replace, .append, .prepend, .cas, .increment, .decrement, .touch,
             .delete, .metaGet, .metaDebug:
             preconditionFailure("\(request.command) goes by the batch")
-        case .flushAll: flush(request, format, session, &router, &turn)
+        case .flushAll, .flushPrefix: flush(request, bytes, format, session, &router, &turn)
         case .version, .noop: finish(format, session)
         case .verbosity, .cacheMemoryLimit:
             // Accepted without effect: only the operator sets the log level and the memory limit.
@@ -641,21 +641,26 @@ struct SessionDispatcher: ~Copyable {
         session.write { format.writeDone(to: &$0) }
     }
 
-    /// Begins a client's flush_all, or refuses it.
+    /// Begins a client's flush, or refuses it.
     private mutating func flush(
         _ request: Request,
+        _ bytes: UnsafeRawBufferPointer,
         _ format: ReplyFormat,
         _ session: ClientSession,
         _ router: inout ClientRouter,
         _ turn: inout Turn
     ) {
-        guard session.storage.pointee.state.rights.contains(.flush),
+        guard let scope = flushScope(of: request, in: bytes, session),
+            session.storage.pointee.state.rights.contains(.flush),
             allowsFlush || session.storage.pointee.state.isAdministrator
         else {
             session.write { format.write(.flushNotAllowed, to: &$0) }
             return
         }
-        let scope = flushScope(of: session, isDelayed: request.exptime != 0)
+        if scope.awaitsUpgrade(in: router.topology) {
+            session.write { format.write(.flushNotFinalized, to: &$0) }
+            return
+        }
         guard request.exptime == 0 || scope == .all else {
             session.write { format.write(.flushDelayNotAllowed, to: &$0) }
             return
@@ -668,12 +673,20 @@ struct SessionDispatcher: ~Copyable {
         router.flush(.client(owed), scope: scope, exptime: exptime, &responder, &turn)
     }
 
-    /// A client flushes only its own tenant's items, or those without a tenant if it has none.
-    private func flushScope(of session: ClientSession, isDelayed: Bool) -> FlushScope {
+    /// A client flushes only its own tenant's items, or those without a tenant if it has none. Nil for other commands.
+    private func flushScope(
+        of request: Request,
+        in bytes: UnsafeRawBufferPointer,
+        _ session: ClientSession
+    ) -> FlushScope? {
+        if request.command == .flushPrefix {
+            return .prefix(Array(request.arguments(in: bytes)), tenant: session.tenant)
+        }
+        guard request.command == .flushAll else { return nil }
         if session.tenant != 0 { return .tenant(session.tenant) }
         if session.storage.pointee.state.isAdministrator { return .all }
         if hasTenantListeners || authenticator.users?.tenants.isEmpty == false { return .tenant(0) }
-        return isDelayed ? .all : .allButTenants
+        return request.exptime != 0 ? .all : .allButTenants
     }
 
     /// Fetches the next parts of a session's key listing, once no earlier answer waits.

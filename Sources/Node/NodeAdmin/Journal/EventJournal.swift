@@ -40,6 +40,8 @@ struct EventJournal: Sendable {
         var group: String {
             switch self {
             case .event(let event) where event.node == nil: "members"
+            case .event(let event) where event.flush?.byOperator == false && event.flush?.prefixes != nil:
+                "flush_prefix \(event.flush?.tenant ?? "")"
             case .event(let event):
                 event.flush.map { "flush \($0.tenant ?? "")" } ?? "gateway \(event.gateway?.tenants.first ?? "")"
             case .change(let change): change.who == "-" ? "refusals" : "admin " + change.what.prefix { $0 != " " }

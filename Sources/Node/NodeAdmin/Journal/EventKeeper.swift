@@ -25,6 +25,7 @@ actor EventKeeper {
     private let others: MemberReports
     private let file: RecordFile
     private let logger: Logger
+    private let keyMask: @Sendable () -> KeyMask
     private var journal: EventJournal
     private var loading: Task<Void, Never>?
     /// The number of the last membership event that the journal has got.
@@ -34,8 +35,15 @@ actor EventKeeper {
     /// The members whose events are still to be fetched, with the attempts so far.
     private var sources: [String: Int] = [:]
 
-    init(node: Node, others: MemberReports, directory: String, logger: Logger) {
+    init(
+        node: Node,
+        others: MemberReports,
+        directory: String,
+        logger: Logger,
+        keyMask: @escaping @Sendable () -> KeyMask
+    ) {
         (self.node, self.others, self.logger) = (node, others, logger)
+        self.keyMask = keyMask
         file = RecordFile(path: directory + "/events", logger: logger)
         journal = EventJournal(node: node.shared.configuration.name)
     }
@@ -187,6 +195,11 @@ actor EventKeeper {
             )
             if gateway != nil, address?.isLoopback == false { report.client = address?.description }
             if flush.reach == .allTenants { report.allTenants = true }
+            if !flush.prefix.isEmpty {
+                let sessions: SessionPrefixes = node.shared.topology?.sessions ?? .empty
+                report.prefixes = [keyMask().prefix(KeyBytes(flush.prefix).description, tenant: report.tenant)]
+                if !sessions.contains(prefix: flush.prefix, tenant: flush.tenant) { report.exceptSessions = true }
+            }
             if flush.dueUnixSeconds > 0 { report.dueUnixMilliseconds = UInt64(flush.dueUnixSeconds) * 1000 }
             let ended = min(flush.ended, now)
             return EventReport(

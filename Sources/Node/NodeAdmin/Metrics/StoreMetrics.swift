@@ -59,7 +59,7 @@ enum StoreMetrics {
 
     private static let shards: MetricTable<SharedState> = [
         .gauge("henge_flush_rules") { $0.shards?.flushRuleCount() ?? 0 }:
-            "Flushes by prefix that this node is still sweeping. At \(FlushRules.admittedMax), a further one waits.",
+            "Flushes by prefix that this node is still sweeping. From \(FlushRules.admittedMax) on, a further one may wait.",
         .counter("henge_miss_reasons_total", missReasons):
             "Reads that found no item at this node as the key's primary, by tenant and reason, "
             + "also those of gateways. The tenant is empty for keys without one.",

@@ -1,6 +1,6 @@
 package import ClusterCore
 
-/// A client's `flush_all` that has ended, and its repeats.
+/// A client's `flush_all` or `flush_prefix` that has ended, and its repeats.
 package struct ClientFlush: FieldCoded, Hashable, Sendable {
     /// Whose items it removes.
     package enum Reach: UInt8, Sendable {
@@ -26,6 +26,8 @@ package struct ClientFlush: FieldCoded, Hashable, Sendable {
     package var count: UInt32 = 1
     /// It travels in the fields of `GatewayNews`, where release 0.7 skips it.
     package var reach = Reach.ownTenant
+    /// Empty for `flush_all`. `GatewayNews` sends it as a field of its frame.
+    package var prefix: [UInt8] = []
 
     package init(tenant: UInt32, user: String, address: String, began: UInt64) {
         (self.tenant, self.user, self.address, self.began, ended) = (tenant, user, address, began, began)
@@ -34,7 +36,7 @@ package struct ClientFlush: FieldCoded, Hashable, Sendable {
     /// Counts `other` as a repeat, if it is one.
     package mutating func absorb(_ other: ClientFlush) -> Bool {
         guard (tenant, user, address, isComplete) == (other.tenant, other.user, other.address, other.isComplete),
-            (dueUnixSeconds == 0) == (other.dueUnixSeconds == 0), reach == other.reach
+            (dueUnixSeconds == 0) == (other.dueUnixSeconds == 0), reach == other.reach, prefix == other.prefix
         else { return false }
         (began, ended, dueUnixSeconds) = (min(began, other.began), max(ended, other.ended), other.dueUnixSeconds)
         count = UInt32(clamping: UInt64(count) + UInt64(other.count))

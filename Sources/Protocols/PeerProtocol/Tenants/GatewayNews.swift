@@ -71,6 +71,7 @@ package enum GatewayNews: Hashable, Sendable {
             }
         case .flush(let flush):
             buffer.append(flush.reach.rawValue)
+            if !flush.prefix.isEmpty { buffer.append([UInt8(flush.prefix.count)] + flush.prefix) }
             Frame.endFields(start, in: &buffer)
             buffer.append(2)
             flush.append(to: &buffer)
@@ -119,6 +120,10 @@ package enum GatewayNews: Hashable, Sendable {
         case 2:
             var flush = try ClientFlush(&reader)
             if fields.remaining > 0 { flush.reach = ClientFlush.Reach(rawValue: try fields.integer()) ?? .ownTenant }
+            if fields.remaining > 0 {
+                let count = Int(try fields.integer(UInt8.self))
+                flush.prefix = Array(try fields.bytes(count))
+            }
             self = .flush(flush)
         case 3: self = .requests(tenant: try reader.integer(), lines: Array(try reader.rest()))
         case 4:

@@ -11,7 +11,7 @@ package import ClusterCore
 
 /// The rules of a shard's slices that have not been swept yet.
 package struct FlushRules {
-    /// A primary begins no further flush in a slice that has this many rules.
+    /// How many rules for all tenants a primary admits in a slice, and how many for one tenant's clients.
     package static let admittedMax = 8
     /// A replica cannot refuse a rule, and may sweep more slowly than its primary. Beyond this many it gives up the oldest,
     /// together with the items on disk that it may hide.
@@ -27,7 +27,7 @@ package struct FlushRules {
     /// The rules of each slice, oldest first. The list itself is empty while `count` is 0.
     private var entries: [[Entry]] = []
     /// The latest filters, so that equal ones that were decoded for different slices share their memory.
-    private var filters: [FlushFilter] = []
+    package private(set) var filters: [FlushFilter] = []
     /// The number of rules in all slices.
     package private(set) var count = 0
     /// No rule has a higher version; 0 if there is none.
@@ -53,8 +53,16 @@ package struct FlushRules {
     package var longestCount: Int { entries.reduce(0) { max($0, $1.count) } }
 
     /// Whether a primary may add a rule. One with the same filter as an earlier rule takes that one's place.
-    package func admits(_ filter: FlushFilter, in slice: Int) -> Bool {
-        entries(of: slice).count < Self.admittedMax || entries(of: slice).contains { $0.rule.filter == filter }
+    ///
+    /// For clients, their own tenant's rules count twice, which leaves room for other tenants. They never get the last
+    /// `admittedMax` places, which are for operators.
+    package func admits(_ filter: FlushFilter, in slice: Int, byClients: Bool) -> Bool {
+        let (all, tenant) = (entries(of: slice), byClients ? filter.tenant : nil)
+        let own = all.count(where: { $0.rule.filter.tenant == tenant })
+        let hasRoom =
+            byClients
+            ? all.count + own < 2 * Self.admittedMax : own < Self.admittedMax && all.count < 3 * Self.admittedMax
+        return hasRoom || all.contains { $0.rule.filter == filter }
     }
 
     /// Whether that version of a key's item was flushed.
@@ -94,7 +102,8 @@ package struct FlushRules {
         highestVersion = max(highestVersion, rule.version)
     }
 
-    private mutating func share(_ filter: FlushFilter) -> FlushFilter {
+    @discardableResult
+    mutating func share(_ filter: FlushFilter) -> FlushFilter {
         if let known = filters.last(where: { $0 == filter }) { return known }
         filters = filters.suffix(Self.countMax) + [filter]
         return filter

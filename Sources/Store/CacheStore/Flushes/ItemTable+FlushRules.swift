@@ -17,7 +17,10 @@ extension ItemTable {
     fileprivate mutating func add(_ rule: FlushRule, to slice: Int) {
         let row = rows[slice]
         row.pointee.floor = max(row.pointee.floor, rule.version)
-        guard row.pointee.count > 0 else { return }
+        guard row.pointee.count > 0 else {
+            flushRules.share(rule.filter)
+            return
+        }
         flushRules.add(rule, to: slice)
         if let oldest = flushRules.takeExcess(of: slice) { removeAll(thatMayMatch: oldest, in: slice) }
         rows.noteRules(upTo: flushRules.highestVersion)

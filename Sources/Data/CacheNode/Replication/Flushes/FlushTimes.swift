@@ -16,8 +16,21 @@ struct FlushTimes {
 
     mutating func note(_ filter: FlushFilter, at moment: UInt64) {
         if let index = flushes.lastIndex(where: { $0.filter == filter }) { flushes.remove(at: index) }
-        if flushes.count == Self.countMax { forgotten = flushes.removeFirst().moment }
+        if flushes.count == Self.countMax { makeRoom() }
         flushes.append((filter, moment))
+    }
+
+    /// Turns two old flushes of one tenant into a flush of that whole tenant, so that its many flushes concern no other.
+    private mutating func makeRoom() {
+        for later in flushes.indices {
+            guard let tenant = flushes[later].filter.tenant,
+                let earlier = flushes[..<later].firstIndex(where: { $0.filter.tenant == tenant })
+            else { continue }
+            flushes[later].filter = FlushFilter(tenant: tenant)
+            flushes.remove(at: earlier)
+            return
+        }
+        forgotten = flushes.removeFirst().moment
     }
 
     /// Saves `last` the filters that no longer matter.

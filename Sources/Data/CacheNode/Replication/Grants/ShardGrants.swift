@@ -88,6 +88,8 @@ struct ShardGrants: ~Copyable {
     /// The offset of the slice in which a row was last displaced.
     private var displacedIn = 0
     private var quietUntil = Instant(nanoseconds: 0)
+    /// The same for the tenants that are being flushed by prefix.
+    private var quietTenants: [UInt32: Instant] = [:]
     private var sweptAt = Instant(nanoseconds: 0)
     /// Since the last tick, while there were rows.
     private var unreported = (writes: UInt64(0), longWaits: UInt64(0))
@@ -137,6 +139,7 @@ struct ShardGrants: ~Copyable {
         _ turn: inout Turn
     ) -> Instant? {
         let (now, owner) = (turn.now.instant, candidate.owner)
+        if let until = quietTenants[StoredKey.tenant(of: read.key)], now < until { return nil }
         var found = index(of: read.hash, local)
         if found == nil {
             if candidate.reason == .firstRead, isCrowded { return nil }
@@ -287,14 +290,23 @@ struct ShardGrants: ~Copyable {
         counters.revocations += 1
     }
 
-    /// Revokes all keys of a slice. Returns whether a holder may still use one.
+    /// Revokes all keys of a slice, or those of one tenant. Returns whether a holder may still use one.
     @discardableResult
-    mutating func revoke(_ local: LocalSlice, _ counters: inout ShardCounters, _ turn: inout Turn) -> Bool {
+    mutating func revoke(
+        _ local: LocalSlice,
+        tenant: UInt32? = nil,
+        _ counters: inout ShardCounters,
+        _ turn: inout Turn
+    ) -> Bool {
         guard count > 0 else { return false }
-        quietUntil = turn.now.instant.advanced(byMilliseconds: Self.retryMilliseconds)
         var (list, isPending) = (exchange(&rows[local.offset], with: []), false)
-        for index in list.indices where revoke(&list[index], for: nil, &counters, &turn) != nil { isPending = true }
+        for index in list.indices where tenant == nil || list[index].tenant == tenant {
+            if revoke(&list[index], for: nil, &counters, &turn) != nil { isPending = true }
+        }
         rows[local.offset] = list
+        let until = turn.now.instant.advanced(byMilliseconds: Self.retryMilliseconds)
+        if tenant == nil { quietUntil = until }
+        if let tenant, isPending { quietTenants[tenant] = until }
         return isPending
     }
 
@@ -343,6 +355,7 @@ struct ShardGrants: ~Copyable {
             book.note(writes: unreported.writes, longWaits: unreported.longWaits)
             unreported = (0, 0)
         }
+        if !quietTenants.isEmpty { quietTenants = quietTenants.filter { now < $0.value } }
         let pause = isSparse ? Self.sparseSweepMilliseconds : Self.sweepMilliseconds
         guard count > 0, now.milliseconds(since: sweptAt) >= pause else { return }
         (sweptAt, shares) = (now, GrantShares())

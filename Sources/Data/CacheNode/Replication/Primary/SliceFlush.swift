@@ -11,12 +11,16 @@ struct SliceFlush {
     let filter: FlushFilter?
     /// The Unix milliseconds at which a delayed flush takes effect. Nil for a tenant, or for a time in the past.
     let deadline: UInt64?
+    /// Whether the filter has the prefixes of clients' `flush_prefix`.
+    let isByClients: Bool
 
     init(exptime: Int64, tenant: UInt32?, _ now: Now) {
-        (self.exptime, self.tenant, filter) = (exptime, tenant, nil)
+        (self.exptime, self.tenant, filter, isByClients) = (exptime, tenant, nil, false)
         let expiry = Exptime.absoluteSeconds(exptime, now: now.unixSeconds)
         deadline = if tenant == nil, case .at(let seconds) = expiry { UInt64(seconds) * 1000 } else { nil }
     }
 
-    init(_ filter: FlushFilter) { (exptime, tenant, self.filter, deadline) = (0, nil, filter, nil) }
+    init(_ filter: FlushFilter, byClients: Bool = false) {
+        (exptime, tenant, self.filter, deadline, isByClients) = (0, nil, filter, nil, byClients)
+    }
 }

@@ -370,7 +370,7 @@ struct ReplicaSide: ~Copyable {
             core.store.flushNow(number, tenant: try reader.integer(), version: version)
             return (0, version)
         case .flushPrefix:
-            let rule = try FlushRule(&reader)
+            let rule = try FlushRule(&reader, reusing: core.store.flushRules.filters)
             if core.configuration.rules.replicatesFlushRules { core.store.flushNow(number, by: rule) }
             return (0, rule.version)
         case .flushAt:

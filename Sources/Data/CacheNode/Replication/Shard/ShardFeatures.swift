@@ -293,8 +293,12 @@ struct ShardFeatures: ~Copyable {
     // MARK: - Flushes
 
     /// Called before the primary flushes a slice. Returns whether the flush has to wait.
-    mutating func delayFlush(_ slice: ShardSlice, _ core: inout ShardCore, _ turn: inout Turn) -> Bool {
-        core.configuration.rules.flushesRevokeGrants && grants.revoke(slice.local, &core.counters, &turn)
+    ///
+    /// - Parameter tenant: nil if the keys of any may be flushed.
+    mutating func delayFlush(_ slice: ShardSlice, tenant: UInt32?, _ core: inout ShardCore, _ turn: inout Turn) -> Bool
+    {
+        core.configuration.rules.flushesRevokeGrants
+            && grants.revoke(slice.local, tenant: tenant, &core.counters, &turn)
     }
 
     /// Called after the primary has flushed a slice, or has scheduled that.

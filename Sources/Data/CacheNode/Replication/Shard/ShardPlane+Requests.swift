@@ -157,11 +157,11 @@ extension ShardPlane {
     mutating func flush(_ number: Int, _ flush: SliceFlush, origin: Origin, _ turn: inout Turn) -> FlushExecution {
         let slice = core.slice(number)
         guard primary.admit(flush, slice, core, &turn) else { return .elsewhere }
-        if let filter = flush.filter, !core.store.flushRules.admits(filter, in: number) {
+        if let filter = flush.filter, !core.store.flushRules.admits(filter, in: number, byClients: flush.isByClients) {
             core.counters.flushRuleRefusals += 1
             return .awaitsSweep
         }
-        if features.delayFlush(slice, &core, &turn) { return .elsewhere }
+        if features.delayFlush(slice, tenant: flush.filter?.tenant, &core, &turn) { return .elsewhere }
         let isRepeated = self.isRepeated(flush, in: number)
         let execution = isRepeated ? .done : primary.flush(slice, flush, origin, &core, &turn)
         features.didFlush(slice, flush, isRepeated: isRepeated, core, turn.context)

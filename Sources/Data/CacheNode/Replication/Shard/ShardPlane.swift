@@ -30,6 +30,7 @@ package struct ShardPlane: ~Copyable {
     var primary: PrimarySide
     var replica: ReplicaSide
     var features: ShardFeatures
+    var flushQueues = FlushQueues()
     private var censuses = CensusCache()
     /// The time of the last timer tick.
     private var advancedAt = Instant(nanoseconds: 0)

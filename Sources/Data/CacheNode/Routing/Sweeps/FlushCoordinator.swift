@@ -14,6 +14,9 @@ import PeerProtocol
 //
 // A full flush only records a version. A tenant's flush has to visit every item, so it runs incrementally. A flush
 // by prefix records a rule, and waits while a slice has too many of those.
+//
+// A client's flush_prefix takes two flushes. The first has one slice, and only waits in the `FlushQueues` of that slice's
+// primary. The second starts there, and flushes all slices for everything that has waited.
 
 /// One flush, asked for by a client, or by another node for the slices that this one serves.
 ///
@@ -22,6 +25,8 @@ private struct Flush<Tag> {
     enum Requester {
         case client(Tag)
         case node(link: UInt32, id: UInt64)
+        /// Waiters of this node's `FlushQueues`.
+        case queue(tenant: UInt32, waiters: [Origin])
     }
 
     enum Progress: UInt8 {
@@ -70,6 +75,11 @@ private struct Flush<Tag> {
     var nextInquiry = Instant(nanoseconds: 0)
     /// Whether a slice has had too many rules for it.
     var hasAwaitedSweep = false
+    /// The tenant whose queue it has put this worker in charge of, until the coordinator takes that over.
+    var openedQueue: UInt32?
+
+    /// Whether another process coordinates it.
+    var isServed: Bool { if case .node = requester { true } else { false } }
 
     /// The bits that the ids of all its requests share.
     var mark: UInt64 { RequestFrame.flushBit | number << Self.partBits }
@@ -130,6 +140,13 @@ private struct Flush<Tag> {
         _ turn: inout Turn
     ) -> Int {
         let origin = Origin(worker: worker, link: 0, id: mark | UInt64(slice))
+        if case .prefix(let prefix, let tenant) = scope {
+            guard slice == FlushQueues.slice(of: tenant) else { return 0 }
+            let waiter = FlushQueues.Waiter(prefix: prefix, origin: origin, deadline: deadline)
+            if shards.withShard(of: slice, { $0.flushQueues.add(waiter, tenant: tenant) }) { openedQueue = tenant }
+            change(slice, to: .here)
+            return 0
+        }
         var looked = 0
         let execution: FlushExecution = shards.withShard(of: slice) { shard in
             guard shard.laterEpoch(than: epoch, slice: slice) == 0 else { return .elsewhere }
@@ -152,7 +169,7 @@ private struct Flush<Tag> {
     /// Records the outcome of a slice that has waited for its replicas. Returns false if it has not.
     mutating func complete(_ slice: Int, isDone: Bool) -> Bool {
         guard slices[slice] == .here else { return false }
-        let undone: Progress = if case .client = requester { .missing } else { .elsewhere }
+        let undone: Progress = isServed ? .elsewhere : .missing
         change(slice, to: isDone ? .flushed : undone)
         return true
     }
@@ -196,7 +213,7 @@ private struct Flush<Tag> {
 struct FlushCoordinator<Tag>: ~Copyable {
     typealias Finish = (Tag, SweepFailure?) -> Void
 
-    /// How many flushes a worker has under way, at most; others wait. Each takes 16 KiB.
+    /// How many flushes of one kind a worker has under way, at most; others wait. Each takes 16 KiB.
     static var flushesMax: Int { 64 }
 
     private let worker: UInt16
@@ -204,6 +221,8 @@ struct FlushCoordinator<Tag>: ~Copyable {
     private let timeoutMilliseconds: UInt64
     /// The flushes under way, oldest first.
     private var flushes: [Flush<Tag>] = []
+    /// The tenants whose queues this worker is in charge of, and that have no flush under way.
+    private var dueQueues: [UInt32] = []
     private var flushCounter: UInt64 = 0
     private var inquiryCounter: UInt64 = 0
     /// When `advance` has something to do.
@@ -215,8 +234,19 @@ struct FlushCoordinator<Tag>: ~Copyable {
         self.timeoutMilliseconds = timeoutMilliseconds
     }
 
-    /// Whether another flush may begin.
-    var hasRoom: Bool { flushes.count < Self.flushesMax }
+    /// Whether another flush may begin. Each stage of `flush_prefix` has room of its own, so that it blocks neither the
+    /// next one nor other flushes. Among the waiting commands, those of other tenants count half.
+    func hasRoom(for scope: FlushScope, isServed: Bool) -> Bool {
+        var halves = 0
+        for index in flushes.indices where flushes[index].scope.isByClients == scope.isByClients {
+            switch (scope.queuedTenant, flushes[index].scope.queuedTenant) {
+            case (nil, nil): halves += 2
+            case (let own?, let other?) where flushes[index].isServed == isServed: halves += own == other ? 2 : 1
+            default: break
+            }
+        }
+        return halves < 2 * Self.flushesMax
+    }
 
     static func isFlush(_ id: UInt64) -> Bool { id & RequestFrame.flushBit != 0 }
 
@@ -225,7 +255,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         return flushes.firstIndex { $0.number == number }
     }
 
-    /// Begins a client's flush of all slices; there must be room.
+    /// Begins a client's flush; there must be room.
     ///
     /// - Parameter exptime: 0 for now, or absolute Unix seconds.
     mutating func begin(
@@ -236,9 +266,11 @@ struct FlushCoordinator<Tag>: ~Copyable {
         _ turn: inout Turn,
         finish: Finish
     ) {
-        let flush = newFlush(.client(tag), exptime: exptime, scope: scope, missing: Slice.count, turn.context)
-        flushes.append(flush)
-        advance(routes, &turn, finish: finish)
+        let queueSlice = scope.queuedTenant.map(FlushQueues.slice(of:))
+        let missing = queueSlice == nil ? Slice.count : 0
+        var flush = newFlush(.client(tag), exptime: exptime, scope: scope, missing: missing, turn.context)
+        if let queueSlice { flush.change(queueSlice, to: .missing) }
+        start(flush, routes, &turn, finish)
     }
 
     /// Serves another node's request to flush the slices of which it believes this node to be the primary.
@@ -250,7 +282,9 @@ struct FlushCoordinator<Tag>: ~Copyable {
         finish: Finish
     ) {
         var value = ByteReader(frame.value)
-        guard hasRoom, let scope = try? FlushScope(frame, value: &value), let list = try? FlushList(value.rest()) else {
+        guard let scope = try? FlushScope(frame, value: &value), let list = try? FlushList(value.rest()),
+            hasRoom(for: scope, isServed: true)
+        else {
             turn.send(to: .link(link)) { ResponseFrame(id: frame.id, reply: .busy).append(to: &$0) }
             return
         }
@@ -262,8 +296,19 @@ struct FlushCoordinator<Tag>: ~Copyable {
             turn.context
         )
         flush.queue = list.reversed()
+        start(flush, routes, &turn, finish)
+    }
+
+    /// A client's prefix waits for the next `advance`, so that all those of one iteration share a flush.
+    private mutating func start(
+        _ flush: Flush<Tag>,
+        _ routes: borrowing RouteTable,
+        _ turn: inout Turn,
+        _ finish: Finish
+    ) {
         flushes.append(flush)
-        advance(routes, &turn, finish: finish)
+        if flush.scope.queuedTenant == nil { return advance(routes, &turn, finish: finish) }
+        nextDeadline = min(nextDeadline, turn.now.instant)
     }
 
     /// Creates a flush. `missing` is the number of slices that this node coordinates: all or none.
@@ -286,14 +331,41 @@ struct FlushCoordinator<Tag>: ~Copyable {
         )
     }
 
+    /// Begins the next flush of each due queue, or gives the queue up if it is empty.
+    private mutating func beginQueuedFlushes(sessions: SessionPrefixes, _ context: Context) {
+        guard let shards else { return }
+        for tenant in exchange(&dueQueues, with: []) {
+            let next = shards.withShard(of: FlushQueues.slice(of: tenant)) {
+                $0.flushQueues.takeNext(of: tenant, sessions: sessions, now: context.now.instant)
+            }
+            guard let next else { continue }
+            var flush = newFlush(
+                .queue(tenant: tenant, waiters: next.waiters.map(\.origin)),
+                exptime: 0,
+                scope: .matching(next.filter, byClients: true),
+                missing: Slice.count,
+                context
+            )
+            flush.deadline = next.waiters.map(\.deadline).max() ?? flush.deadline
+            flushes.append(flush)
+        }
+    }
+
     /// Retries the missing slices, and replies to flushes that are complete or have timed out.
     mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
         nextDeadline = .distantFuture
+        if !dueQueues.isEmpty { beginQueuedFlushes(sessions: routes.topology.sessions, turn.context) }
         var index = 0
         while index < flushes.count {
             var isLeft = false
+            // The commands go to the slice's next primary. This flush could then remove what is written after their replies.
+            if case .queue(let tenant, _) = flushes[index].requester {
+                let isPrimary = routes.role(in: FlushQueues.slice(of: tenant)) == .primary
+                if !isPrimary || !turn.mayServe { flushes[index].deadline = turn.now.instant }
+            }
             if turn.now.instant < flushes[index].deadline {
                 isLeft = flushes[index].run(shards, routes, worker: worker, &turn)
+                if let tenant = flushes[index].openedQueue.take() { schedule(queueOf: tenant, now: turn.now.instant) }
                 if !isLeft || flushes[index].nextInquiry <= turn.now.instant { ask(index, routes, &turn) }
             }
             // In an outage it fails as soon as the primaries within reach have been asked.
@@ -301,7 +373,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 flushes[index].deadline = turn.now.instant
             }
             if flushes[index].isSettled || turn.now.instant >= flushes[index].deadline {
-                Self.answer(flushes.remove(at: index), &turn, finish)
+                end(index, &turn, finish)
                 continue
             }
             let now = turn.now.instant
@@ -312,7 +384,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
 
     /// Sends each other primary one request for all of its missing slices.
     private mutating func ask(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn) {
-        guard flushes[index].missingCount > 0 else { return }
+        guard flushes[index].missingCount > 0, !flushes[index].scope.awaitsUpgrade(in: routes.topology) else { return }
         flushes[index].nextInquiry = turn.now.instant.advanced(byMilliseconds: Flush<Tag>.retryMilliseconds)
         let topology = routes.topology
         for (number, slices) in flushes[index].missingSlices(topology).enumerated() where !slices.isEmpty {
@@ -391,14 +463,27 @@ struct FlushCoordinator<Tag>: ~Copyable {
     /// Replies to a flush that is complete, or schedules its next step.
     private mutating func finishOrSchedule(_ index: Int, _ turn: inout Turn, _ finish: Finish) {
         if flushes[index].isSettled {
-            Self.answer(flushes.remove(at: index), &turn, finish)
+            end(index, &turn, finish)
             return
         }
         nextDeadline = min(nextDeadline, flushes[index].nextStep(after: turn.now.instant))
     }
 
-    private static func answer(_ flush: Flush<Tag>, _ turn: inout Turn, _ finish: Finish) {
+    private mutating func schedule(queueOf tenant: UInt32, now: Instant) {
+        dueQueues.append(tenant)
+        nextDeadline = min(nextDeadline, now)
+    }
+
+    /// Removes a flush, and answers its requester.
+    private mutating func end(_ index: Int, _ turn: inout Turn, _ finish: Finish) {
+        let flush = flushes.remove(at: index)
         switch flush.requester {
+        case .queue(let tenant, let waiters):
+            let outcome: PeerReply = flush.isSettled ? .done : .busy
+            for origin in waiters {
+                turn.completions.append(Turn.Completion(origin: origin, reply: Reply(outcome.head)))
+            }
+            schedule(queueOf: tenant, now: turn.now.instant)
         case .client(let tag): finish(tag, flush.isSettled ? nil : flush.hasAwaitedSweep ? .awaitsSweep : .timedOut)
         case .node(let link, let id):
             var list = ByteBuffer(capacity: Slice.count * 2)

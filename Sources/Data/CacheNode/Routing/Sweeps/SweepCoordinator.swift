@@ -12,7 +12,8 @@ struct SweepCoordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         listings = ListingCoordinator(shards: shards, timeoutMilliseconds: timeoutMilliseconds)
     }
 
-    var hasRoomForFlush: Bool { flushes.hasRoom }
+    func admits(_ scope: FlushScope) -> Bool { flushes.hasRoom(for: scope, isServed: false) }
+
     var hasRoomForListing: Bool { listings.hasRoom }
 
     /// When `advance` has something to do.

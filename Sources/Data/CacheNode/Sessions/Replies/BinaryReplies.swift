@@ -45,7 +45,7 @@ enum BinaryReplies {
         case .stats: preconditionFailure("statistics are answered one by one")
         case .mechanisms, .authenticate: preconditionFailure("\(format.command) is answered where it ends")
         case .gets, .gats, .verbosity, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .metaGet,
-            .metaDebug, .configuration, .watch:
+            .metaDebug, .configuration, .watch, .flushPrefix:
             preconditionFailure("\(format.command) is none of the binary protocol's")
         }
     }

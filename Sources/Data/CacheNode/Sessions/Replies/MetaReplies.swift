@@ -58,7 +58,8 @@ enum MetaReplies {
             MetaResponse.code(.noop, to: &buffer)
             MetaResponse.lineEnd(to: &buffer)
         case .get, .gets, .gat, .gats, .touch, .flushAll, .version, .verbosity, .stats, .quit, .shutdown,
-            .cacheMemoryLimit, .crawler, .refreshCertificates, .configuration, .mechanisms, .authenticate, .watch:
+            .cacheMemoryLimit, .crawler, .refreshCertificates, .configuration, .mechanisms, .authenticate, .watch,
+            .flushPrefix:
             preconditionFailure("\(format.command) is no meta command")
         }
     }

@@ -123,7 +123,7 @@ extension Request.Command {
         case .set, .add, .replace, .append, .prepend, .cas: true
         case .get, .gets, .gat, .gats, .metaGet, .metaDebug, .increment, .decrement, .touch, .delete, .flushAll,
             .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .noop,
-            .configuration, .mechanisms, .authenticate, .watch:
+            .configuration, .mechanisms, .authenticate, .watch, .flushPrefix:
             false
         }
     }
@@ -134,7 +134,7 @@ extension Request.Command {
         case .get, .gets, .gat, .gats, .metaGet, .metaDebug: true
         case .set, .add, .replace, .append, .prepend, .cas, .increment, .decrement, .touch, .delete, .flushAll,
             .version, .verbosity, .stats, .quit, .shutdown, .cacheMemoryLimit, .crawler, .refreshCertificates, .noop,
-            .configuration, .mechanisms, .authenticate, .watch:
+            .configuration, .mechanisms, .authenticate, .watch, .flushPrefix:
             false
         }
     }

@@ -26,7 +26,7 @@ enum TextReplies {
             } else {
                 ResponseWriter.status(line(reply.status), to: &buffer)
             }
-        case .set, .add, .replace, .append, .prepend, .cas, .touch, .delete, .flushAll, .verbosity,
+        case .set, .add, .replace, .append, .prepend, .cas, .touch, .delete, .flushAll, .flushPrefix, .verbosity,
             .cacheMemoryLimit:
             if !format.quiet { ResponseWriter.status(line(reply.status), to: &buffer) }
         case .version: ResponseWriter.status(.version, to: &buffer)
