@@ -21,6 +21,8 @@ final class ApplicationConnection {
     /// Sent and not answered, oldest first.
     private var requests: [Request] = []
     private var isTimerSet = false
+    /// False if the sender judges the errors that it gets.
+    var judgesErrors = true
 
     init(
         _ world: World,
@@ -78,7 +80,7 @@ final class ApplicationConnection {
             // Only an outage refuses a `set`. It has failed, and leaves a kept delete.
             let isRefused = request.text.hasPrefix("set ") ? parsed.line == "NOT_STORED" : parsed.line == "NS"
             let answer = isRefused ? Answer.error(parsed.line) : parsed
-            if case .error(let text) = answer {
+            if judgesErrors, case .error(let text) = answer {
                 world.monitor.errors += 1
                 let failed = failed(request, timeoutMilliseconds: world.options.load.writeTimeoutMilliseconds)
                 world.judgeFailure(failed, "\(machine.name) replied \(text) for \(failed.keys ?? [])")
@@ -100,7 +102,7 @@ final class ApplicationConnection {
         return FailedRequest(
             sentAt: request.sentAt,
             coordinator: machine,
-            keys: words.first == "flush_all" ? nil : Array(keys),
+            keys: words.first == "flush_all" || words.first == "flush_prefix" ? nil : Array(keys),
             timeoutMilliseconds: timeoutMilliseconds
         )
     }

@@ -230,6 +230,11 @@ final class History {
         }
     }
 
+    /// A flush has taken effect, and may do so again until it ends.
+    func noteEffect(ofFlush number: Int, at time: UInt64) {
+        if let index = flushes.firstIndex(where: { $0.number == number }) { flushes[index].effectiveBy = time }
+    }
+
     func endFlush(_ number: Int, isDone: Bool, at time: UInt64) {
         guard let index = flushes.firstIndex(where: { $0.number == number }) else { return }
         if exchange(&flushes[index].isRunning, with: nil) != nil { flushes[index].gaveUpAt = time }

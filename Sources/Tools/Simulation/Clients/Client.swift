@@ -270,12 +270,17 @@ extension World {
     /// Another tenant's clients write keys with the same names at some node, and flush their tenant. This must not
     /// affect any other client.
     package func flushOther() {
+        let writes = (0..<min(64, options.load.registerKeys)).map { "set r\($0) 0 0 7 noreply\r\nforeign\r\n" }
+        sendAsOtherTenant([writes.joined(), "flush_all\r\n"])
+    }
+
+    /// Each text has a connection of its own, which closes at once.
+    func sendAsOtherTenant(_ texts: [String]) {
         let open = runningMembers.filter { $0.isOpen && !$0.drainFinished }
         guard options.load.hasTenants, let process = open.randomElement(using: &random) else { return }
         log("another tenant flushes what it has at \(process.node.name)")
         let thread = process.threads[1]
-        let writes = (0..<min(64, options.load.registerKeys)).map { "set r\($0) 0 0 7 noreply\r\nforeign\r\n" }
-        for text in [writes.joined(), "flush_all\r\n"] {
+        for text in texts {
             let session = ClientSession(token: -1, itemBytesMax: 1 << 20)
             work(process, thread) { plane, turn in
                 plane.open(session)

@@ -55,11 +55,12 @@ package struct PrefixFlush: Hashable, Sendable {
         if process.isAlive { world.schedule(process, thread) }
     }
 
+    static func hasRules(_ process: Process) -> Bool {
+        (0..<process.shards.count).contains { process.shards.withShard($0) { !$0.store.flushRules.isEmpty } }
+    }
+
     /// Fails unless all nodes have swept their rules within that time.
     static func awaitSweep(within milliseconds: UInt64, in world: World) {
-        func hasRules(_ process: Process) -> Bool {
-            (0..<process.shards.count).contains { process.shards.withShard($0) { !$0.store.flushRules.isEmpty } }
-        }
         if world.run(atMostMilliseconds: milliseconds, until: { !world.runningMembers.contains(where: hasRules) }) {
             return
         }

@@ -48,6 +48,8 @@ package struct Scenario: Sendable {
         /// Another tenant writes keys of the same names, and flushes what it has.
         case flushOther
         case flushPrefix(PrefixFlush)
+        /// A client's `flush_prefix` for each of the prefixes.
+        case clientFlush([String])
         /// Fails unless the rules of such flushes are gone within so many milliseconds.
         case awaitSweep(UInt64)
         /// A flush that comes so many seconds later.
@@ -465,6 +467,7 @@ extension Scenario {
         case .flushAll: world.flushAll()
         case .flushOther: world.flushOther()
         case .flushPrefix(let flush): flush.begin(in: world)
+        case .clientFlush(let prefixes): ClientPrefixFlush.begin(prefixes, in: world)
         case .awaitSweep(let limit): PrefixFlush.awaitSweep(within: limit, in: world)
         case .flushLater(let seconds): world.flushAll(afterSeconds: seconds)
         case .loss(let thousandths): world.network.lossThousandths = thousandths

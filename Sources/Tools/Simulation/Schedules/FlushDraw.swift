@@ -26,6 +26,18 @@ enum FlushDraw {
         if scenario.load.sweepItemsPerSecond == nil { scenario.steps += MachineFaults.calm + [.awaitSweep(20_000)] }
     }
 
+    /// Puts clients' flushes before half of the operators'. Call it last, so that the other draws find the same steps.
+    static func addClients(to scenario: inout Scenario, seed: UInt64) {
+        var random = Xoshiro256(seed: seed ^ 0x7072_6566_6978)
+        for place in scenario.steps.indices.reversed() {
+            guard case .flushPrefix = scenario.steps[place], Bool.random(using: &random) else { continue }
+            // With `hasSessions`, the first contains sessions, and the next two lie within them.
+            let choices = ["r", "r1", "r12", "r\(Int.random(in: 2...9, using: &random))", "c", "l", AsideLoad.prefix]
+            let count = Int.random(in: 1...4, using: &random)
+            scenario.steps.insert(.clientFlush(Array(choices.shuffled(using: &random).prefix(count))), at: place)
+        }
+    }
+
     private static func mayPrecede(_ step: Scenario.Step) -> Bool {
         if case .run = step { true } else { step.isFault || step.effect == .plannedChange }
     }

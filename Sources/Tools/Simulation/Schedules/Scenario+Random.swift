@@ -163,6 +163,7 @@ extension Scenario {
         if !isPlain { LocalReadDraw.apply(to: &scenario, seed: seed) }
         if !isPlain { ForgettingDraw.apply(to: &scenario, seed: seed, members: machineFaults.members) }
         if !isPlain { AppStep.draw(into: &scenario, seed: seed) }
+        if !isPlain { FlushDraw.addClients(to: &scenario, seed: seed) }
         return scenario
     }
 

@@ -15,7 +15,7 @@ extension Scenario.Step {
         case cutGateways, slewGateways, localRace, pauseRace
         case reserve, flood, checkReservations
         case app
-        case flushPrefix, awaitSweep
+        case flushPrefix, clientFlush, awaitSweep
         case awaitVoters, keepVoters, awaitRing, awaitMembers
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
@@ -70,6 +70,7 @@ extension Scenario.Step {
         case .checkReservations: "checkReservations"
         case .app(let step): "app " + step.text
         case .flushPrefix(let flush): "flushPrefix " + flush.words.joined(separator: " ")
+        case .clientFlush(let prefixes): "clientFlush " + prefixes.joined(separator: " ")
         case .awaitSweep(let limit): "awaitSweep \(limit)"
         case .loss(let thousandths): "loss \(thousandths)"
         case .lossOfAll(let thousandths): "lossOfAll \(thousandths)"
@@ -200,6 +201,7 @@ extension Scenario.Step {
         case .flushAll: self = .flushAll
         case .flushOther: self = .flushOther
         case .flushPrefix: self = .flushPrefix(try words.flush())
+        case .clientFlush: self = .clientFlush(try words.flush().words)
         case .awaitSweep: self = .awaitSweep(try words.number("a time"))
         case .loss: self = .loss(try words.number("a number of thousandths"))
         case .lossOfAll: self = .lossOfAll(try words.number("a number of thousandths"))
@@ -325,7 +327,7 @@ extension Scenario.Step {
         case .keepVoters, .awaitRing, .awaitMembers: []
         case .reserve, .flood, .checkReservations: []
         case .app(let step): step.nodes
-        case .flushPrefix, .awaitSweep: []
+        case .flushPrefix, .clientFlush, .awaitSweep: []
         case .cloneApart(let nodes), .setSeeds(let nodes), .moveClients(let nodes), .slowDisk(_, let nodes),
             .setReplicas(_, let nodes), .setPartition(_, let nodes), .setFenceDelay(_, let nodes),
             .expectFenced(let nodes), .setGatewaySeeds(let nodes), .breakDisk(_, _, let nodes):
@@ -395,7 +397,7 @@ extension Scenario.Step {
         case .awaitVoters, .keepVoters, .awaitRing, .awaitMembers: .none
         case .reserve, .flood, .checkReservations: .none
         case .app: .none
-        case .flushPrefix, .awaitSweep: .none
+        case .flushPrefix, .clientFlush, .awaitSweep: .none
         case .addNode, .drain, .stop, .restart, .stopGateways, .hotRestartGateways: .plannedChange
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
             .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,
