@@ -536,6 +536,36 @@ private func hit(_ value: String) -> String { "VALUE u:1 0 \(value.utf8.count)\r
     }
 
     @Test(arguments: CacheAsideRoute.allCases)
+    func `the reads of one key on a shared connection wait together`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route)
+        let (first, others) = stampede(rig, readers: 1)
+        let batched = rig.client()
+        #expect(rig.ask(others[0], get).isEmpty && rig.ask(others[0], get).isEmpty)
+        #expect(rig.ask(batched, get + get).isEmpty)
+        rig.set(first, "v")
+        #expect(others[0].take() == String(repeating: hit("v"), count: 3))
+        #expect(batched.take() == hit("v") + hit("v"))
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases, ["get other\r\n", "mn\r\n", "set u:1 0 0"])
+    func `any other input ends the wait of a shared connection`(route: CacheAsideRoute, input: String) {
+        let rig = CacheAsideRig(route)
+        let (_, others) = stampede(rig, readers: 1)
+        #expect(rig.ask(others[0], get).isEmpty)
+        #expect(rig.ask(others[0], input).hasPrefix(end + end))
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
+    func `a shared connection never waits for its own refill`(route: CacheAsideRoute) {
+        let rig = CacheAsideRig(route)
+        let (first, shared) = (rig.client(), rig.client())
+        #expect(rig.ask(first, get + get) == end + end)
+        #expect(rig.ask(shared, get + get).isEmpty)
+        rig.close(first)
+        #expect(shared.take() == end + end)
+    }
+
+    @Test(arguments: CacheAsideRoute.allCases)
     func `after a timeout readers miss at once until the key is stored`(route: CacheAsideRoute) {
         let rig = CacheAsideRig(route)
         let (_, others) = stampede(rig)

@@ -547,7 +547,10 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let timeout = request.pointee.deadline.milliseconds(since: request.pointee.since)
         let wait = min(routes.topology.cacheAside.waitMilliseconds, timeout / 4 * 3)
         let until = request.pointee.since.advanced(byMilliseconds: wait)
-        guard now.instant < until, delegate.beginWait(of: request, id: id, now.instant) else {
+        // The miss of a read behind another is out of order, so that read is held until the earlier one has ended.
+        guard now.instant < until, ReadOrder.read(before: request) == nil,
+            delegate.beginWait(of: request, id: id, now.instant)
+        else {
             return finish(id, request, ReplyView(miss), from: .attempt, &delegate, now)
         }
         request.pointee.beginRefillWait(bound: miss.missBound.value)

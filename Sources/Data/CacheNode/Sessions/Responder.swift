@@ -227,7 +227,7 @@ struct Responder: ~Copyable, RouterDelegate {
         storage.pointee.account?.pointee.answered &-= 1
         let format = entry.pointee.details.format
         let place = storage.pointee.reserve(for: format)
-        if entry.pointee.frame.cacheAside == .mayWait { refills.noteSuspended(at: place, storage) }
+        if entry.pointee.frame.cacheAside == .mayWait { refills.noteSuspended(entry.pointee.hash, at: place, storage) }
         let isOrdered = isForwarded && !entry.pointee.frame.isRead
         if isOrdered { storage.pointee.order.beganWrite() }
         let returnsValue = entry.pointee.frame.returnsValue

@@ -69,9 +69,9 @@ struct SessionDispatcher: ~Copyable {
     ) -> Int {
         executeGathered(&router, &turn)
         responder.budget.limit(session)
-        if responder.refills.isOn, !bytes.isEmpty { responder.refills.noteInput(bytes, of: session.storage) }
         var wanted = ClientBudget.InputNeed()
         let consumed = take(bytes, session, wanted: &wanted, &router, &turn)
+        if responder.refills.isOn { responder.refills.noteInput(bytes, from: consumed, of: session.storage) }
         let left = bytes.count &- consumed
         responder.budget.noteInput(left: left, consumed: consumed, wanted: wanted, of: session)
         responder.abandonment.noteInput(left: left, consumed: consumed, of: session.storage, now: turn.now.instant)
@@ -114,6 +114,9 @@ struct SessionDispatcher: ~Copyable {
                 break
             }
             let filled = batch.fill(bytes, from: consumed, session)
+            if responder.refills.isOn, filled.count == 0 {
+                responder.refills.noteInput(bytes, from: consumed, of: storage)
+            }
             let endsInNoop = responder.refills.isOn && RefillMatcher.isNoop(bytes, from: filled.consumed)
             let inputBytes = endsInNoop ? filled.consumed : bytes.count
             let executed =
@@ -246,8 +249,12 @@ struct SessionDispatcher: ~Copyable {
     ) -> Int {
         let keys = batch.keys
         router.prepare(keys, count: count)
+        let lastReads =
+            responder.refills.isOn
+            ? responder.refills.noteBatch(keys, count: count, inputBytes: inputBytes, of: session.storage) : count
         for index in 0..<count {
-            guard execute(keys + index, inputBytes: inputBytes, session, &router, &turn) else { return index }
+            let end = index < lastReads ? inputBytes : keys[index].details.end
+            guard execute(keys + index, inputBytes: end, session, &router, &turn) else { return index }
         }
         return count
     }

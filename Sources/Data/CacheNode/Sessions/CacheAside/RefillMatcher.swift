@@ -33,9 +33,10 @@ struct RefillMatcher: ~Copyable {
         var connectedAt: UInt64 = 0
         /// Identifies the connection in `OpenMisses`; 0 before its first use.
         fileprivate var connection: UInt32 = 0
-        /// The place of the reply to a read that may wait. Nil once anything else has come from the client.
-        fileprivate var lastRead: UInt64?
-        /// The router's id of that read, once it has waited.
+        /// The reads of one key with which the client's input ends, and the place of the first one's reply. They may wait.
+        /// Nil once anything else has come from the client.
+        fileprivate var lastReads: (hash: UInt64, place: UInt64)?
+        /// The router's id of the last one that has waited. Those behind it follow it; see `ReadOrder`.
         fileprivate var waitingID: UInt64?
         /// Oldest first. In a pool, some may have been refilled through another connection.
         fileprivate var awaited: [AwaitedRefill] = []
@@ -121,7 +122,7 @@ struct RefillMatcher: ~Copyable {
     /// Gives a request its role. The prefix of a read's key matters only if it misses.
     ///
     /// - Parameters:
-    ///   - isLastInput: nothing follows it in the client's input, except a binary no-op.
+    ///   - isLastInput: nothing follows it in the client's input, except reads of its key and a binary no-op.
     ///   - isSuspect: see `AbandonmentWatch`.
     @inline(__always)
     mutating func prepare(
@@ -332,6 +333,8 @@ struct RefillMatcher: ~Copyable {
             )
         }
         guard bound.isRefillAwaited else { return }
+        // An earlier read of the key that waits would keep this miss from its client.
+        if storage.pointee.refills.lastReads?.hash == hash { endWait(of: storage, hasClientLeft: false) }
         if storage.pointee.refills.awaited.count == Self.awaitedMax { storage.pointee.refills.awaited.removeFirst() }
         let refill = AwaitedRefill(hash: hash, bound: bound.value, tenant: tenant)
         storage.pointee.refills.awaited.append(refill)
@@ -381,7 +384,10 @@ struct RefillMatcher: ~Copyable {
 
     /// A read that may wait has left the call stack.
     @inline(__always)
-    func noteSuspended(at place: UInt64?, _ storage: Storage) { storage.pointee.refills.lastRead = place }
+    func noteSuspended(_ hash: UInt64, at place: UInt64?, _ storage: Storage) {
+        guard let place, storage.pointee.refills.lastReads?.hash != hash else { return }
+        storage.pointee.refills.lastReads = (hash, place)
+    }
 
     /// Whether a read may wait for another client's refill. With an open miss of the key, a connection could wait for itself.
     mutating func beginWait(
@@ -391,7 +397,7 @@ struct RefillMatcher: ~Copyable {
         _ storage: Storage,
         _ now: Instant
     ) -> Bool {
-        guard place != nil, storage.pointee.refills.lastRead == place else { return false }
+        guard let place, let first = storage.pointee.refills.lastReads?.place, first <= place else { return false }
         let (group, connection) = identify(KeyHash.hash(key), storage)
         let match = misses.withTable(of: group, windowMilliseconds: windowMilliseconds, now: now) {
             $0.match(group, connection: connection)
@@ -422,16 +428,42 @@ struct RefillMatcher: ~Copyable {
             && input[offset &+ 1] == BinaryOpcode.noop.rawValue
     }
 
-    /// More input has come. Replies keep their order, and it may be the refill that the connection waits for.
+    /// Input has come that is in no batch. Replies keep their order, and it may be the refill that the connection waits for.
     @inline(__always)
-    mutating func noteInput(_ input: UnsafeRawBufferPointer, of storage: Storage) {
-        if storage.pointee.refills.lastRead != nil, rules.requestsEndWaits, !Self.isNoop(input) {
+    mutating func noteInput(_ input: UnsafeRawBufferPointer, from offset: Int, of storage: Storage) {
+        if offset < input.count, storage.pointee.refills.lastReads != nil, rules.requestsEndWaits,
+            !Self.isNoop(input, from: offset)
+        {
             endWait(of: storage, hasClientLeft: false)
         }
     }
 
+    /// Ends the connection's wait, unless the batch only has more reads of its key, which need the same refill.
+    ///
+    /// - Returns: the index of the first of the single reads of one key with which the input ends; `count` if there is none.
+    mutating func noteBatch(
+        _ keys: UnsafeMutablePointer<BatchKey>,
+        count: Int,
+        inputBytes: Int,
+        of storage: Storage
+    ) -> Int {
+        let hash = keys[count &- 1].hash
+        var first = count
+        if keys[count &- 1].details.end == inputBytes {
+            while first > 0, keys[first &- 1].hash == hash, keys[first &- 1].isPlainRead,
+                keys[first &- 1].details.isSingleRead
+            {
+                first &-= 1
+            }
+        }
+        if let awaited = storage.pointee.refills.lastReads?.hash, first > 0 || awaited != hash, rules.requestsEndWaits {
+            endWait(of: storage, hasClientLeft: false)
+        }
+        return first
+    }
+
     mutating func endWait(of storage: Storage, hasClientLeft: Bool) {
-        storage.pointee.refills.lastRead = nil
+        storage.pointee.refills.lastReads = nil
         guard let id = storage.pointee.refills.waitingID.take() else { return }
         actions.append(.interrupt(id: id, hasClientLeft: hasClientLeft))
     }
