@@ -210,6 +210,7 @@ OVERLOAD = {
     "stop-start": "how long connects are refused when a node gets SIGTERM and is started at once",
     "saved-store": "the stop and the start of a single node with store.save-on-stop, beside a copy of its file",
     "flush-prefix": "a flush by prefix of a tenth of 2 million items, and the p99 of other keys' reads meanwhile",
+    "client-flush": "a client's flush_prefix with a million items, and a neighbour's p99 at ten flushes a second",
     "bridge": "a bridge's CPU time beside twemproxy's, and the hits and the longest pause across a switch",
     "failover-reads": "the slowest multi-get at a live node while another node is killed or paused",
     "zone-reads": "bytes that cross zones on reads: three zones of two nodes, two replicas",

@@ -1,9 +1,11 @@
-"""The case `flush-prefix` of `cluster/bench`."""
+"""The cases `flush-prefix` and `client-flush` of `cluster/bench`."""
 
 from __future__ import annotations
 
 import socket
 import statistics
+import subprocess
+import tempfile
 import time
 
 from .bench_context import Bench
@@ -14,6 +16,9 @@ from .nodes import ClusterError, poll
 
 ITEMS = 2_000_000
 READS_PER_SECOND = 5000
+CLIENT_ITEMS = 1_000_000
+FLUSHES_PER_SECOND = 10
+PASSWORD = "secret"
 
 
 def _store(address: tuple[str, int], prefix: str, count: int) -> None:
@@ -24,6 +29,14 @@ def _store(address: tuple[str, int], prefix: str, count: int) -> None:
             connection.sendall(f"{sets}mn\r\n".encode())
             if (found := connection.recv(256)) != b"MN\r\n":
                 raise ClusterError(f"a batch of writes was answered with {found!r}")
+
+
+def _await_sweep(cluster: Henge) -> None:
+    poll(
+        "the sweep",
+        time.monotonic() + 120,
+        lambda: not any(cluster.metrics(name)["henge_flush_rules"] for name in cluster.clients()),
+    )
 
 
 def flush_prefix(bench: Bench) -> list[Figure]:
@@ -43,11 +56,7 @@ def flush_prefix(bench: Bench) -> list[Figure]:
                 if (done := cluster.run("flush", "--yes", "--prefix", "old:", via="n1")).returncode != 0:
                     raise ClusterError(done.stderr)
                 returned.append(time.monotonic() - began)
-                poll(
-                    "the sweep",
-                    began + 120,
-                    lambda: not any(cluster.metrics(name)["henge_flush_rules"] for name in cluster.clients()),
-                )
+                _await_sweep(cluster)
                 swept.append(time.monotonic() - began)
                 ratios.append(reading.result()["latency_us"]["p99"] / before["latency_us"]["p99"])
             finally:
@@ -58,4 +67,60 @@ def flush_prefix(bench: Bench) -> list[Figure]:
         Figure("  is swept after, s", statistics.median(swept), 2),
         Figure("  CPU time of all nodes until then, with the reads, s", statistics.median(cpu), 2),
         Figure("p99 of other keys' reads in these 2 s, as a ratio to before", statistics.median(ratios), 2, at_most=2),
+    ]
+
+
+def _ask(connection: socket.socket, request: str, expected: bytes) -> float:
+    """Returns the milliseconds until the reply."""
+    began = time.monotonic()
+    connection.sendall(f"{request}\r\n".encode())
+    if (found := connection.recv(256)) != expected + b"\r\n":
+        raise ClusterError(f"{request.split()[0]} was answered with {found!r}")
+    return (time.monotonic() - began) * 1000
+
+
+def _flush_steadily(connection: socket.socket, seconds: int) -> list[float]:
+    """Flushes another prefix each time, and returns the milliseconds that each has taken."""
+    began, times = time.monotonic(), []
+    for number in range(seconds * FLUSHES_PER_SECOND):
+        time.sleep(max(0.0, began + number / FLUSHES_PER_SECOND - time.monotonic()))
+        times.append(_ask(connection, f"flush_prefix user:{number}:", b"OK"))
+    return times
+
+
+def client_flush(bench: Bench) -> list[Figure]:
+    """The tenant `shop` flushes once, and then steadily while `blog` reads. Each has half of the items."""
+    count, generator, seconds = bench.scaled(CLIENT_ITEMS), Generator(bench.programs), 1 if bench.smoke else 5
+    alone: list[float] = []
+    steady: list[float] = []
+    ratios: list[float] = []
+    with tempfile.TemporaryDirectory(prefix="henge-bench-") as place:
+        users = ("--users-file", f"{place}/users")
+        for name in ("shop", "blog"):
+            command = [bench.henge, "user", "add", name, "--tenant", name, *users]
+            subprocess.run(command, input=f"{PASSWORD}\n", capture_output=True, text=True, check=True)
+        login = f"shop {PASSWORD}"
+        shop, blog = (("--login", name, "--keys", count // 2) for name in (login, f"blog {PASSWORD}"))
+        reads = (*blog, "--connections", 6, "--rate", READS_PER_SECOND, "--seconds", seconds)
+        cluster = Henge(bench.henge, bench.numbers, count=3, replicas=1, memory="512M", arguments=users, pin=False)
+        with cluster, socket.create_connection(cluster.node("n1").client, 60) as connection:
+            for keys in (shop, blog):
+                generator.start("fill", cluster.addresses, *keys).result()
+            _ask(connection, f"set login 0 0 {len(login)}\r\n{login}", b"STORED")
+            for _ in range(1 if bench.smoke else bench.rounds):
+                alone.append(_ask(connection, "flush_prefix page:", b"OK"))
+                _await_sweep(cluster)
+                before = generator.start("open", cluster.addresses, *reads).result()
+                reading = generator.start("open", cluster.addresses, *reads)
+                try:
+                    steady += _flush_steadily(connection, seconds)
+                    ratios.append(reading.result()["latency_us"]["p99"] / before["latency_us"]["p99"])
+                finally:
+                    reading.stop()
+                _await_sweep(cluster)
+    return [
+        Figure(f"flush_prefix until OK, with {count:,} items, ms", statistics.median(alone), 1, at_most=50),
+        Figure(f"  at {FLUSHES_PER_SECOND} a second, median, ms", statistics.median(steady), 1),
+        Figure("  the slowest of those, ms", max(steady), 1),
+        Figure("p99 of a neighbour's reads meanwhile, as a ratio to before", statistics.median(ratios), 2, at_most=1.2),
     ]

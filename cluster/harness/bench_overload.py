@@ -306,6 +306,7 @@ _CASES = {
     "stop-start": bench_restarts.stop_and_start,
     "saved-store": bench_restarts.saved_store,
     "flush-prefix": bench_flush.flush_prefix,
+    "client-flush": bench_flush.client_flush,
     "bridge": bench_bridge.bridge,
     "failover-reads": bench_reads.failover_reads,
     "zone-reads": bench_reads.zone_reads,
