@@ -501,7 +501,7 @@ class ToolsTest(ClusterTest):
             "Products.java": ["/usr/bin/java", "-cp", JAR],
             "products.go": ["/usr/bin/go", "run"],
         }
-        self.assertEqual(sorted(path.name for path in EXAMPLES.iterdir()), sorted(commands))
+        self.assertEqual(sorted(path.name for path in EXAMPLES.glob("*.*")), sorted(commands))
         for number, (name, command) in enumerate(commands.items()):
             address = self.addresses[number % len(self.addresses)]
             # Another example's counter is not this one's.

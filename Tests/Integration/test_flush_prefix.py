@@ -1,4 +1,4 @@
-"""`henge flush --prefix` on real nodes: through a gateway, after a crash and restarts, on disk, with many workers."""
+"""Flushes by prefix on real nodes: through a gateway, after a crash and restarts, on disk, with many workers."""
 
 from __future__ import annotations
 
@@ -64,6 +64,41 @@ class FlushPrefixTest(Gateways):
         store(talk, flushed[:10], "new")
         cluster.kill("n1")
         self.assertEqual(found(talk, flushed + kept), flushed[:10] + kept)
+
+    def test_a_client_flushes_its_prefixes_through_a_gateway_and_after_a_crash(self) -> None:
+        cluster = self.cluster()
+        gateway = self.gateway(cluster)
+        talk, at_node = self.talk(gateway.client), self.talk(cluster.node("n2").client)
+        kept = [*names("user:3:"), "user:1:memc.sess.key.1"]
+        keys = [*names("user:1:"), *names("user:2:"), *kept]
+        store(talk, keys)
+        # The gateway may answer repeated reads by itself.
+        for _ in range(3):
+            self.assertEqual(found(talk, keys), keys)
+        at_node.socket.sendall(b"flush_prefix user:2:\r\n")
+        self.assertEqual((talk.ask("flush_prefix user:1:"), at_node.ask(b"")), ("OK", "OK"))
+        self.assertEqual(found(talk, keys), kept)
+        text = f"flush_prefix with prefix 'user:1:' except sessions from {gateway.name}"
+        soon("the event", lambda: text in [event.get("detail") for event in cluster.events("n2")])
+
+        cluster.kill("n1")
+        soon("a flush of sessions", lambda: talk.ask("flush_prefix user:1:memc.sess.") == "OK")
+        self.assertEqual(found(talk, keys), kept[:-1])
+
+    @support.long
+    def test_a_client_needs_the_right_and_reaches_only_its_tenant(self) -> None:
+        self.add_teams()
+        self.edit("add", "guest", "--tenant", "shop", "--rights", "read,write")
+        cluster = self.cluster(1, replicas=0, arguments=("--users-file", str(self.file)))
+        shop, blog, guest = (self.talk(cluster.nodes[0].client, (user, PASSWORD)) for user in ("shop", "blog", "guest"))
+        pages = names("page:")
+        for talk in (shop, blog):
+            store(talk, pages)
+        for talk, command in ((guest, "flush_prefix page:"), (shop, "flush_prefix "), (shop, "flush_prefix page:*")):
+            self.assertRegex(talk.ask(command), "^CLIENT_ERROR")
+        self.assertEqual(found(shop, pages), pages)
+        self.assertEqual(shop.ask("flush_prefix page:"), "OK")
+        self.assertEqual((found(shop, pages), found(blog, pages)), ([], pages))
 
     @support.long
     def test_a_dry_run_counts_and_a_flush_keeps_to_its_tenant_and_spares_sessions(self) -> None:
