@@ -197,12 +197,13 @@ class PackageTest(ClusterTest):
         self.assertEqual(machine.said("readlink", f"/proc/{process}/exe"), "/usr/bin/henge (deleted)")
 
         # So does a node that fails the check of its restart.
-        stranger.write_text('#!/bin/sh\n[ "$1" != restart ] || exit 1\nexec /usr/bin/henge "$@"\n')
+        stranger.unlink()
+        (machine.root / "etc/henge/henge.toml").write_text('[log]\nlevel = "loud"\n')
         said = machine.said("dpkg", "--install", f"/root/{self.packages[1].name}")
-        self.assertIn("henge.service still runs the old version", said)
+        self.assertRegex(said, r"(?s)this program would not start: .*log\.level.*henge\.service still runs the old version")
         self.assertEqual(show("MainPID"), process)
         self.assertEqual((show("ActiveState"), show("Result")), ("active", "success"))
-        stranger.unlink()
+        (machine.root / "etc/henge/henge.toml").write_text("")
 
         identity = (machine.root / "var/lib/henge/henge/node.json").read_text()
         machine.said("apt-get", "remove", "-y", "henge")

@@ -6,10 +6,13 @@ import json
 import pathlib
 import re
 import signal
+import socket
 import ssl
 import subprocess
 import time
 
+import jobs
+import skips
 import support
 import test_disks
 from harness import clocks, nodes, ports
@@ -52,6 +55,57 @@ class FullDiskTest(HotRestarts):
         filler.unlink()
         self.restart(cluster)
         self.assertEqual((self.takeovers(cluster, "n1"), talk.get("key")), (1, "value"))
+
+
+class CompatibleTest(HotRestarts):
+    """`henge version --compatible` of a program that is not installed yet, and `doctor` once it is."""
+
+    def check(self, cluster: Cluster, code: int) -> str:
+        done = cluster.run("version", "--compatible", via="n1")
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done.stderr
+
+    def test_the_check_fails_for_what_would_refuse_the_restart(self) -> None:
+        cluster, file, link = self.configured(1)
+        self.assertEqual(self.check(cluster, 0), "")
+        # The installed program accepts everything.
+        link.unlink()
+        link.write_text("""#!/bin/sh\necho 'preflight: {"keepsStore": true}'\n""")
+        link.chmod(0o755)
+        key = nodes.generate_key(support.henge, cluster.directory / "new.key")
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            for text, reason in (
+                ('[log]\nlevel = "loud"\n', "log.level"),
+                ("witness = true\n", "witness"),
+                (f'[cluster]\nkey-file = "{key}"\n', "cluster.key-file has changed"),
+                (f'[admin]\nmetrics-listen = "127.0.0.1:{taken.getsockname()[1]}"\n', "in use"),
+            ):
+                file.write_text(text)
+                self.assertRegex(self.check(cluster, REFUSED), f"this program would not start: .*{reason}")
+
+        # It may not know settings that were added for the new one.
+        file.write_text("")
+        link.write_text("#!/bin/sh\necho unknown key\nexit 2\n")
+        self.assertEqual(self.check(cluster, 0), "")
+
+    def test_the_check_fails_if_the_default_client_port_would_move_to_loopback(self) -> None:
+        if not jobs.have_namespaces():
+            raise skips.forced("needs a network namespace for the default port")
+        cluster = self.cluster(1, start=False)
+        node, file, usual = cluster.node("n1"), cluster.directory / "henge.toml", cluster.command
+        file.write_text('[client]\nlisten = "0.0.0.0"\n')
+        flag = ("--listen", node.client_address)
+        cluster.command = lambda each: [*(word for word in usual(each) if word not in flag), "--config", str(file)]
+        self.up(cluster)
+        self.check(cluster, 0)
+        file.write_text("")
+        self.assertRegex(self.check(cluster, REFUSED), "this program would not start: client.listen is not set")
+
+    def test_doctor_names_a_node_that_runs_another_program_than_the_installed_one(self) -> None:
+        cluster, _, link = self.configured(1)
+        self.assertNotIn("installed", cluster.run("doctor", via="n1").stdout)
+        self.install_other_store_format(cluster, link)
+        self.assertRegex(cluster.run("doctor", via="n1").stdout, f"n1: .* the installed {link}")
 
 
 class OldReleaseTest(support.ClusterTest):

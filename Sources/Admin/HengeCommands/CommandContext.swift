@@ -1,3 +1,4 @@
+package import AdminServer
 import ClusterCore
 package import Settings
 
@@ -96,6 +97,9 @@ package struct CommandContext: Sendable {
     package var checkStart: @Sendable (ResolvedSettings) throws(CommandError) -> Void = { _ in }
     /// The settings with the defaults that a start chooses on this machine, for another user or a second instance.
     package var predictStart: @Sendable (ResolvedSettings) throws -> ResolvedSettings = { $0 }
+    /// Throws why this program could not take over from that node on this machine. False if it cannot tell. The process
+    /// may lose its privileges.
+    package var checkRestart: @Sendable (SettingsReport, ClusterStatus) throws -> Bool = { _, _ in false }
     /// The admin sockets of this machine where a node answers to this user.
     package var adminSockets: @Sendable () -> [String] = { [] }
     /// The terminal, for commands that draw on it; nil where there is none.

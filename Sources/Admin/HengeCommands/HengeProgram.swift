@@ -116,14 +116,20 @@ struct VersionView: ContextCommand {
         abstract: "Print the program's version and commit."
     )
 
-    @Flag(help: "check before an upgrade: contact a node, and fail unless this binary is compatible with every member")
+    @Flag(
+        help: """
+            check before an upgrade: fail unless this binary is compatible with every member, and the contacted node \
+            could restart with it
+            """
+    )
     var compatible = false
     @OptionGroup var client: ClientOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         context.output("henge \(context.version) (commit \(context.commit))\n")
         guard compatible else { return .done }
-        let status = try await client.admin(in: context).get(api.status)
+        let asked = try client.admin(in: context)
+        let status = try await asked.get(api.status)
         // A node that serves and reports no cluster version is from before there were several.
         if let number = status.clusterVersion ?? (status.ready ? 1 : nil), number < ClusterVersion.oldest.number {
             throw CommandError(.refused, OldCluster.refusal(at: ClusterVersion(UInt16(clamping: number))))
@@ -142,6 +148,34 @@ struct VersionView: ContextCommand {
                 """
             )
         }
+        if try await !checkRestart(of: asked, status, in: context) {
+            context.remark(
+                "the settings of \(status.node) were not checked: run this as root on its machine, with its admin socket"
+            )
+        }
         return .done
+    }
+
+    /// Throws what would refuse a restart with this program. False if only a part of that could be checked.
+    private func checkRestart(
+        of asked: AdminClient,
+        _ status: ClusterStatus,
+        in context: CommandContext
+    ) async throws -> Bool {
+        guard case .socket = asked.place else { return false }
+        let settings = try await asked.get(api.settings)
+        var options = RestartOptions()
+        options.dryRun = true
+        var refusal: CommandError?
+        do throws(CommandError) {
+            try await asked.post(api.restart, options)
+        } catch {
+            guard error.status == .refused else { throw error }
+            refusal = error
+        }
+        let isChecked = try context.checkRestart(settings, status)
+        // The node has tried the installed program, which may not know the settings that were added for this one.
+        if let refusal, !isChecked || !refusal.description.contains(" would not start: ") { throw refusal }
+        return isChecked
     }
 }

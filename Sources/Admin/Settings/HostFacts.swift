@@ -52,11 +52,13 @@ package struct HostFacts: Hashable, Sendable {
     }
 
     /// The facts of this host and process.
-    package static func current(environment: [String: String]) -> HostFacts {
+    ///
+    /// - Parameter process: the directory in /proc of the process whose limits count.
+    package static func current(environment: [String: String], process: String = "/proc/self") -> HostFacts {
         func path(_ name: String) -> String? {
             environment[name].flatMap { $0.hasPrefix("/") ? $0 : nil }
         }
-        let limits = ProcessLimits(reading: read)
+        let limits = ProcessLimits { read($0.replacing("/proc/self", with: process)) }
         var facts = HostFacts(
             name: currentName,
             processors: min(sysconf(Int32(_SC_NPROCESSORS_ONLN)), limits.processors),

@@ -33,6 +33,8 @@ package struct Preflight: Sendable {
         var isIsolated: Bool?
         /// The process's name.
         var name: String?
+        /// Nil from the node itself.
+        var surroundings: Surroundings?
     }
 
     struct Reply: Codable {
@@ -49,7 +51,7 @@ package struct Preflight: Sendable {
     package static let flag = "--preflight="
     private static let timeoutMilliseconds: UInt64 = 10_000
     private static let replyPrefix = "preflight: "
-    private static let addressKey = "cluster.listen or cluster.advertise"
+    static let addressKey = "cluster.listen or cluster.advertise"
     /// The lock, the store and its checkpoint.
     private static let otherDescriptorCount = 3
 
@@ -75,9 +77,11 @@ package struct Preflight: Sendable {
         return [
             "name": settings.name, "data-dir": settings.dataDirectory, "witness": "\(settings.isWitness)",
             "cluster.name": settings.clusterName, addressKey: "\(configuration.own.cluster)",
-            "cluster.key-file": configuration.keyRing == nil ? "none" : "a key",
+            "cluster.key-file": keyText(hasKey: configuration.keyRing != nil),
         ]
     }
+
+    static func keyText(hasKey: Bool) -> String { hasKey ? "a key" : "none" }
 
     // MARK: - The running node
 
@@ -132,7 +136,7 @@ package struct Preflight: Sendable {
     }
 
     /// Runs the program and waits for it. The error says why it would not start.
-    private static func ask(_ program: Program, _ request: Request) throws(CommandError) -> Reply {
+    static func ask(_ program: Program, _ request: Request) throws(CommandError) -> Reply {
         guard let encoded = try? JSONEncoder().encode(request) else { preconditionFailure("cannot encode \(request)") }
         var child = program
         child.arguments.insert(flag + String(decoding: encoded, as: UTF8.self), at: 1)
@@ -173,7 +177,8 @@ package struct Preflight: Sendable {
         else {
             throw CommandError(.usage, "it cannot take over from the running program; stop and start the node instead")
         }
-        let named = try given.keeping(name: request.name ?? given.settings.name)
+        let limited = try request.surroundings?.apply(to: given) ?? given
+        let named = try limited.keeping(name: request.name ?? given.settings.name)
         let reply = try Self.reply(to: request, DefaultPorts(keeping: named, running: request.sockets).resolved)
         guard let encoded = try? JSONEncoder().encode(reply) else { preconditionFailure("cannot encode \(reply)") }
         print(replyPrefix + String(decoding: encoded, as: UTF8.self))
@@ -198,7 +203,10 @@ package struct Preflight: Sendable {
             throw CommandError(.usage, OldCluster.refusal(at: identity.version))
         }
         try request.requireClientsStay(under: plan)
-        if let file = plan.diskFile, file.identity != request.diskFile { try file.requireUnused() }
+        if let file = plan.diskFile, file.identity != request.diskFile {
+            let isOwn = request.surroundings?.files.contains(ProcessImage.resolved(file.path) ?? file.path) ?? false
+            if !isOwn { try file.requireUnused() }
+        }
         try probe(plan, beside: request.sockets)
         let warnings = request.losses(under: plan)
         return Reply(

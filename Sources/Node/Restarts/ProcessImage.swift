@@ -9,7 +9,7 @@ package struct ProcessImage: Sendable {
     private static let programVariable = "_HENGE_PROGRAM"
     private static let senderVariable = "_HENGE_SENDER"
     /// Still the running program after an upgrade has replaced its file.
-    private static let runningProgram = "/proc/self/exe"
+    static let runningProgram = "/proc/self/exe"
 
     /// Its path is absolute, and stays the same through all restarts.
     private(set) var program: Program
@@ -41,6 +41,9 @@ package struct ProcessImage: Sendable {
         for (name, value) in variables { image.program.environment[name] = value }
         return image
     }
+
+    /// The file that a restart executes.
+    package var installedPath: String { program.path }
 
     /// Whether the unit lets an interim process outlive its main process.
     package var allowsInterim: Bool { program.environment[InterimProcess.permissionVariable] == "1" }
@@ -85,7 +88,7 @@ package struct ProcessImage: Sendable {
         return found.hasPrefix("/") ? found : resolved(".").map { "\($0)/\(found)" } ?? file
     }
 
-    private static func resolved(_ path: String) -> String? {
+    static func resolved(_ path: String) -> String? {
         guard let result = realpath(path, nil) else { return nil }
         defer { free(result) }
         return String(cString: result)

@@ -56,6 +56,7 @@ package final class RunningSettings: Sendable {
     private let defaultListener: DefaultListener?
     /// See `DefaultListener.advice`.
     package let listenerAdvice: String?
+    private let installed: InstalledProgram
     private let gate: AdminGate
     private let writer: LogWriter
     private let notifier: ServiceNotifier
@@ -65,6 +66,7 @@ package final class RunningSettings: Sendable {
     package init(
         _ resolved: ResolvedSettings,
         plan: StartPlan,
+        installedPath: String,
         gate: AdminGate,
         writer: LogWriter,
         notifier: ServiceNotifier,
@@ -84,6 +86,7 @@ package final class RunningSettings: Sendable {
         clientPlaces = plan.configuration.clientPlaces
         hasClusterKey = plan.configuration.keyRing != nil
         (defaultListener, listenerAdvice) = (plan.defaultListener, plan.listenerAdvice)
+        installed = InstalledProgram(path: installedPath)
         poller = FilePoller(logger: logger)
         self.gate = gate
         self.writer = writer
@@ -114,6 +117,7 @@ package final class RunningSettings: Sendable {
             warnings.append(Self.outdatedBundleWarning)
         }
         if let listenerAdvice { warnings.append(listenerAdvice) }
+        if let warning = installed.warning() { warnings.append(warning) }
         if !warnings.isEmpty { report.warnings = warnings }
         return report
     }

@@ -45,6 +45,7 @@ enum GatewayServer {
         let running = RunningSettings(
             resolved,
             plan: plan,
+            installedPath: image.installedPath,
             gate: gate,
             writer: writer,
             notifier: notifier,

@@ -1,3 +1,4 @@
+import AdminServer
 import BridgeRuntime
 import ClusterCore
 import Glibc
@@ -42,6 +43,7 @@ enum Main {
         context.commit = Release.commit
         context.checkStart = { resolved throws(CommandError) in try StartPlan.check(resolved) }
         context.predictStart = { try StartPlan.predict($0) }
+        context.checkRestart = { try Preflight.askThisProgram(inPlaceOf: $0, $1) }
         context.startBridge = { try await BridgeServer.run($0) }
         context.applicationFiles = Provisioning.applicationFiles
         if let flags { exit(await HengeProgram.serve(flags, in: context)) }

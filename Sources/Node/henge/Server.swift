@@ -108,6 +108,7 @@ enum Server {
         let running = RunningSettings(
             resolved,
             plan: plan,
+            installedPath: image.installedPath,
             gate: gate,
             writer: writer,
             notifier: notifier,

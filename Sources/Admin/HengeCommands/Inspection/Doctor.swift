@@ -19,8 +19,9 @@ struct Doctor: ContextCommand {
             timeouts at a gateway, and the state and setup of disk tiers are only warnings, and a pending upgrade is \
             not a problem.
 
-            It also warns if a member has an unusable file, settings that wait for a reload or a restart, an outdated key \
-            file, a certificate that expires within 14 days, or a client port that other hosts can use without a login. \
+            It also warns if a member runs another program than the installed one, or has an unusable file, settings that \
+            wait for a reload or a restart, an outdated key file, a certificate that expires within 14 days, or a client \
+            port that other hosts can use without a login. \
             It names the nodes and gateways that do without local reads, with the cause and the remedy.
             """
     )
@@ -30,7 +31,17 @@ struct Doctor: ContextCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let asked = try client.admin(in: context)
-        let report = try await asked.post(api.doctor)
+        var report = try await asked.post(api.doctor)
+        // A node of another release may not look for itself.
+        if case .socket = asked.place, let version = try? await asked.get(api.status).version,
+            !version.isEmpty, version != context.version
+        {
+            let warning = """
+                \(report.node) runs henge \(version), but this command is of \(context.version): if that is the installed \
+                program, run 'henge restart', and correct what that refuses before the next stop
+                """
+            report.warnings = (report.warnings ?? []) + [warning]
+        }
         context.output(output == .json ? try JSONText.render(report) : DoctorText.render(report))
         return report.findings.isEmpty ? .done : .degraded
     }
