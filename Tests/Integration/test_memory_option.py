@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import pathlib
+import re
 import subprocess
 
 import skips
@@ -16,8 +17,19 @@ from harness.full_cache import FullCache, Values
 from harness.generator import Generator
 from harness.memory_watch import MIB, MemoryWatch
 from harness.nodes import Cluster, Node
+from harness.periodic import periodically
 from support import ClusterTest, reports
 from test_users import Talk
+
+
+def limited(limit: int) -> list[str]:
+    """Runs a command that reads this cgroup limit, in a mount namespace. The kernel does not enforce it."""
+    script = """mount -t tmpfs limits /sys/fs/cgroup && mkdir /sys/fs/cgroup/memory &&
+        echo "$0" | tee /sys/fs/cgroup/memory.max >/sys/fs/cgroup/memory/memory.limit_in_bytes && exec "$@" """
+    launcher = ["unshare", "--mount", "sh", "-c", script, str(limit)]
+    if subprocess.run([*launcher, "true"], capture_output=True, check=False).returncode != 0:
+        raise skips.forced("the kernel refuses a mount namespace")
+    return launcher
 
 
 class MemcachedCluster(Cluster):
@@ -31,15 +43,10 @@ class MemcachedCluster(Cluster):
 
 
 class LimitedCluster(MemcachedCluster):
-    """Its nodes read a cgroup limit of 1.2 times `-m`, in a mount namespace. The kernel does not enforce it."""
+    """Its nodes read a cgroup limit of 1.2 times `-m`."""
 
     def launcher(self, node: Node) -> list[str]:
-        script = """mount -t tmpfs limits /sys/fs/cgroup && mkdir /sys/fs/cgroup/memory &&
-            echo "$0" | tee /sys/fs/cgroup/memory.max >/sys/fs/cgroup/memory/memory.limit_in_bytes && exec "$@" """
-        launcher = ["unshare", "--mount", "sh", "-c", script, str(int(self.memory) * MIB * 6 // 5)]
-        if subprocess.run([*launcher, "true"], capture_output=True, check=False).returncode != 0:
-            raise skips.forced("the kernel refuses a mount namespace")
-        return launcher
+        return limited(int(self.memory) * MIB * 6 // 5)
 
 
 class StoreLimitTest(ClusterTest):
@@ -59,6 +66,32 @@ class StoreLimitTest(ClusterTest):
 
     def test_limit_maxbytes_leaves_out_what_a_memory_limit_withholds(self) -> None:
         self.assert_evicts_at(80, LimitedCluster)
+
+
+class SmallPodTest(ClusterTest):
+    @support.long
+    def test_full_nodes_with_the_charts_least_limit_stay_within_it_under_large_values(self) -> None:
+        limit, generator = 128 * MIB, Generator(pathlib.Path(support.henge).parent)
+        cluster = self.cluster(3, start=False, memory="75%", workers=1)
+        cluster.launcher = lambda _: limited(limit)
+        cluster.start_all()
+        cluster.wait_ready()
+        cluster.wait_settled()
+        peak = 0
+
+        def look() -> None:
+            nonlocal peak
+            for process in cluster.process_ids().values():
+                sizes = re.findall(r"Rss(?:Anon|Shmem):\s+(\d+)", pathlib.Path(f"/proc/{process}/status").read_text())
+                peak = max(peak, sum(map(int, sizes)) << 10)
+
+        with periodically(0.02, look):
+            FullCache(generator, limit, seed=support.seed, values=Values.of(20_000)).fill(cluster.clients(), 1.3)
+            large = ("--connections", 30, "--get-share", 0.7, "--seconds", 3, "--keys", 60, "--value-size", 700_000)
+            generator.start("closed", [node.client_address for node in cluster.nodes], *large).result()
+        reports.append(f"a limit of 128 MiB: peak {peak / MIB:.1f} MiB that the kernel cannot drop")
+        self.assertGreater(int(statistics(cluster.nodes[0].client_address)["evictions"]), 0)
+        self.assertLessEqual(peak, limit)
 
 
 @support.quiet

@@ -361,10 +361,10 @@ class MachineFaultTest(FaultTest):
 
     @contextlib.contextmanager
     def memory_limit(self, size: int) -> Iterator[None]:
-        """Nodes started in this context read this as their cgroup limit. The kernel does not enforce it."""
+        """Nodes started in this context read this as memory.high, which is not enforced. As memory.max they refuse it."""
         root = "/sys/fs/cgroup"
         group = root + re.search(r"^0::(.*)", pathlib.Path("/proc/self/cgroup").read_text(), re.M)[1]
         self.watched.run_inside("mount", "-t", "tmpfs", "limits", root)
-        self.watched.run_inside("sh", "-c", f'mkdir -p "$0" && echo {size} >"$0/memory.max"', group)
+        self.watched.run_inside("sh", "-c", f'mkdir -p "$0" && echo {size} >"$0/memory.high"', group)
         yield
         self.watched.run_inside("umount", root)

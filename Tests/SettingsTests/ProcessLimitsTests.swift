@@ -38,6 +38,35 @@ private func limits(_ cgroups: String, _ files: [String: String]) -> ProcessLimi
         #expect(limits("", [:]).processors == .max)
     }
 
+    private func member(limit: Int, _ memory: String, workers: Int = 1) throws(SettingsError) -> NodeSettings {
+        let machine = HostFacts(name: "n1", processors: 1, isRoot: true, memoryBytes: limit << 20)
+        let flags = [flag("store.memory", memory), flag("cluster.seeds", "a"), flag("workers", "\(workers)")]
+        return try resolve(flags: flags, host: machine).settings
+    }
+
+    @Test(arguments: [
+        (128, "75%", "5 42"), (128, "120M", "7 40"), (256, "75%", "11 139"), (1024, "75%", "64 767"),
+        (1024, "1G", "64 855"),
+    ])
+    func `the buffers and the store shrink until a node fits into its limit`(
+        limit: Int,
+        memory: String,
+        wanted: String
+    ) throws {
+        let settings = try member(limit: limit, memory)
+        #expect("\(settings.bufferBytes >> 20) \((settings.memoryBytes - settings.withheldBytes) >> 20)" == wanted)
+    }
+
+    @Test(arguments: [(64, 1), (128, 16)])
+    func `a node that cannot fit into its limit is refused`(limit: Int, workers: Int) {
+        #expect(throws: SettingsError.self) { try member(limit: limit, "75%", workers: workers) }
+    }
+
+    @Test(arguments: [1, 2, 4, 16, 64, 256])
+    func `the least memory that the chart accepts is enough`(workers: Int) throws {
+        #expect(try member(limit: 120 + 8 * workers, "75%", workers: workers).withheldBytes > 0)
+    }
+
     @Test func `a percentage stays below memory.high, and a size above it is warned of`() throws {
         var machine = HostFacts(name: "n1", processors: 1, isRoot: true, memoryBytes: 8 << 30)
         machine.memoryHighBytes = 1000 << 20

@@ -92,14 +92,19 @@ struct DerivedDefaults {
 
     private mutating func fitMemoryOption() {
         // In a memcached.conf, the flag is "-m in FILE".
-        guard case .flag(let flag) = origins["store.memory"], flag.split(separator: " ").first == "-m",
-            let allowance = MemoryAllowance(memoryBytes: settings.memoryBytes)
-        else { return }
+        if case .flag(let flag) = origins["store.memory"], flag.split(separator: " ").first == "-m" {
+            if let allowance = MemoryAllowance(memcachedBytes: settings.memoryBytes) { fit(allowance, "-m") }
+        } else if let allowance = MemoryAllowance(fitting: settings) {
+            fit(allowance, "the memory limit")
+        }
+    }
+
+    private mutating func fit(_ allowance: MemoryAllowance, _ cause: String) {
         if origins["workers"] == nil, settings.workers > allowance.workersMax {
-            (settings.workers, origins["workers"]) = (allowance.workersMax, .derived(from: "-m"))
+            (settings.workers, origins["workers"]) = (allowance.workersMax, .derived(from: cause))
         }
         if origins["store.buffer-memory"] == nil, settings.bufferBytes > allowance.bufferBytes {
-            (settings.bufferBytes, origins["store.buffer-memory"]) = (allowance.bufferBytes, .derived(from: "-m"))
+            (settings.bufferBytes, origins["store.buffer-memory"]) = (allowance.bufferBytes, .derived(from: cause))
         }
         settings.memoryAllowance = allowance
         settings.withheldBytes = allowance.withheldBytes(for: settings)

@@ -59,6 +59,14 @@ extension NodeSettings {
             machine or the process's cgroup limit allows: lower --memory
             """
         )
+        let missingBytes = memoryAllowance?.missingBytes(for: self) ?? 0
+        list.check(
+            missingBytes == 0,
+            """
+            under load the node needs \((missingBytes >> 20) + 1)MiB more than the \(memoryBytesAvailable >> 20)MiB that \
+            this machine or the process's cgroup limit allows: raise the limit, or lower --workers or --buffer-memory
+            """
+        )
         list.check((1024...(128 << 20)).contains(itemBytesMax), "max-item-size must be from 1 KiB to 128 MiB")
         list.check(
             isGateway || itemBytesMax <= memoryBytes / shardCount / 2,

@@ -119,7 +119,7 @@ package struct NodeSettings: Hashable, Sendable {
     package var memoryBytes = 64 << 20
     /// The part of `memoryBytes` that the store leaves to the rest of the process; see `MemoryAllowance`.
     package var withheldBytes = 0
-    /// Nil unless `memoryBytes` is from memcached's `-m`, and large enough to fit a limit.
+    /// Nil unless the node has to fit into a memory limit.
     var memoryAllowance: MemoryAllowance?
     /// The memory that the check of a password may take beside the store.
     package var loginBytesMax = Int.max

@@ -787,7 +787,7 @@ package enum SettingsTable {
             roles: [.node],
             help: """
                 memory for items and their index, as a size such as 4GiB or a percentage of the machine's memory such \
-                as 75%; at least 8 MiB
+                as 75%; at least 8 MiB; the store uses less if the process would exceed its memory limit
                 """
         ),
         Setting(

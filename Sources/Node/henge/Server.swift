@@ -82,7 +82,7 @@ enum Server {
         configuration.storedLog = files.storedLog
         for (key, value, origin) in resolved.derived {
             logger.notice(
-                "a default follows from memcached's options",
+                "a default follows from another option",
                 metadata: ["setting": "\(key) = \(value)", "origin": "\(origin)"]
             )
         }
@@ -92,7 +92,7 @@ enum Server {
         }
         if settings.withheldBytes > 0 {
             logger.notice(
-                "the store uses less than -m, so that the process fits into its memory limit; --memory does not do that",
+                "the store uses less than its setting, so that the process fits into its memory limit",
                 metadata: ["store": "\((settings.memoryBytes - settings.withheldBytes) >> 20)MiB"]
             )
         }
