@@ -39,6 +39,14 @@ import Testing
         #expect(declared.sorted() == Self.pureTargets.sorted())
     }
 
+    @Test func `the manifest fixes the version of every package that a build has resolved`() throws {
+        let manifest = try String(contentsOf: SourceTree.root.appending(path: "Package.swift"), encoding: .utf8)
+        let fixed = manifest.matches(of: /\.package\(url: "[^"]*\/([^"]+)", exact:/).map { $0.output.1.lowercased() }
+        let resolved = try String(contentsOf: SourceTree.root.appending(path: "Package.resolved"), encoding: .utf8)
+        let used = resolved.matches(of: /"identity" : "([^"]+)"/).map { String($0.output.1) }
+        #expect(fixed.sorted() == used.sorted())
+    }
+
     @Test(arguments: pureTargets)
     func `a pure target asks for no time, chance, thread or output`(_ target: String) throws {
         let files = SourceTree.files("Sources/\(target)", endings: [".swift"])
