@@ -55,6 +55,40 @@ def dashboard_queries() -> list[tuple[str, str]]:
     return variables + [(panel["title"], target["expr"]) for panel in panels for target in panel["targets"]]
 
 
+def on_kubernetes(test: dict) -> dict:
+    """A rule test for two releases of one name in two namespaces, with the labels that the chart's ServiceMonitor gives."""
+
+    def relabeled(series: str, namespace: str, network: int) -> str:
+        def target(match: re.Match[str]) -> str:
+            number = ord(match[1])
+            return (
+                f'job="henge-nodes", instance="10.{network}.0.{number}:11215", namespace="{namespace}", '
+                f'pod="henge-{number}", container="henge", service="henge-nodes", endpoint="metrics"'
+            )
+
+        return re.sub(r'job="henge", instance="(\w)"', target, series)
+
+    namespaces = {"one": 1, "two": 2}
+    # A set, because the series of other programs stay as they are.
+    series = {
+        (relabeled(each["series"], *place), each["values"]) for each in test["input_series"] for place in namespaces.items()
+    }
+    checks = [
+        {
+            "expr": f'count by (namespace) (ALERTS{{alertname="{look["alertname"]}", alertstate="firing"}})',
+            "eval_time": look["eval_time"],
+            "exp_samples": [
+                {"labels": f'{{namespace="{namespace}"}}', "value": len(look["exp_alerts"])}
+                for namespace in namespaces
+                if "exp_alerts" in look
+            ],
+        }
+        for look in test["alert_rule_test"]
+    ]
+    inputs = [{"series": name, "values": values} for name, values in sorted(series)]
+    return {"name": test["name"], "interval": test["interval"], "input_series": inputs, "promql_expr_test": checks}
+
+
 class MetricsTest(Users):
     def test_metrics_are_as_prometheus_wants_them_there_from_the_start_and_no_client_adds_one(self) -> None:
         self.add_teams()
@@ -111,6 +145,17 @@ class RulesTest(unittest.TestCase):
             if "exp_alerts" not in first | last:
                 tested |= {look["alertname"] for look in between if look.get("exp_alerts")}
         self.assertEqual(tested, set(prometheus.alerts()))
+
+    @support.long
+    def test_each_alert_fires_in_its_own_namespace_with_the_series_of_kubernetes(self) -> None:
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-rules-")))
+        for name in ("henge.test.yml", "week.test.yml"):
+            # Other loaders read values such as 0x60 as numbers.
+            document = yaml.load(RULES.with_name(name).read_text(), yaml.BaseLoader)
+            tests = [on_kubernetes(test) for test in document["tests"] if "alert_rule_test" in test]
+            (directory / name).write_text(yaml.safe_dump({**document, "rule_files": [str(RULES)], "tests": tests}))
+            done = promtool("test", "rules", directory / name)
+            self.assertEqual(done.returncode, 0, done.stdout)
 
 
 class PrometheusTest(WatchedTest):

@@ -2,6 +2,7 @@
 #
 # A cluster-level alert fires once, however many nodes report the condition. Cluster and node names come from a join
 # with henge_node_info, which also excludes memcached_* and process_* series from other programs.
+# On Kubernetes, releases in different namespaces can have the same job and cluster names. Elsewhere that label is empty.
 # Traffic through gateways comes from the nodes' henge_gateway_* series, so it counts once even if gateways are scraped.
 # All rules are in one group, so that alerts use values recorded in the same evaluation.
 groups:
@@ -10,17 +11,22 @@ groups:
       # The number of nodes that report each health level. The nodes compute health; the rules do not recompute it.
       - record: henge:health:nodes
         expr: |
-          sum by (job, cluster, level) (henge_health * on (job, instance) group_left (cluster) henge_node_info)
+          sum by (job, namespace, cluster, level) (
+            henge_health * on (job, instance) group_left (namespace, cluster) henge_node_info)
       # Keyed by node name, because a restarted pod gets a new address.
       - record: henge:uptime_seconds
         expr: |
-          min by (job, cluster, node) (
-            memcached_uptime_seconds * on (job, instance) group_left (cluster, node) henge_node_info)
+          min by (job, namespace, cluster, node) (
+            memcached_uptime_seconds * on (job, instance) group_left (namespace, cluster, node) henge_node_info)
       # Present during a rolling restart. In a large cluster, a rolling restart outlasts every alert's "for" period, and
-      # some node is down at every scrape. Requiring exactly one reset keeps a crash loop from suppressing alerts.
-      # last_over_time covers the node's downtime, which would otherwise count against the five-minute window.
+      # some node is down at every scrape. A node that has restarted twice in 20 minutes is in a crash loop: the kubelet
+      # waits up to five minutes before each start of a container that ran for less than ten.
+      # last_over_time covers the node's downtime, which would otherwise count against the windows.
       - record: henge:restarting
-        expr: group by (job, cluster) (resets(last_over_time(henge:uptime_seconds[30m])[5m:]) == 1)
+        expr: |
+          group by (job, namespace, cluster) (
+            resets(last_over_time(henge:uptime_seconds[30m])[5m:]) == 1
+            unless resets(last_over_time(henge:uptime_seconds[30m])[20m:]) > 1)
       # Nodes and scraped gateways. A gateway's name is its label "node".
       - record: henge:process_info
         expr: henge_node_info or label_replace(henge_gateway_info, "node", "$1", "gateway", "(.*)")
@@ -29,38 +35,41 @@ groups:
         expr: |
           sum by (job, instance) (
             rate(henge_request_duration_seconds_count[5m]) or rate(henge_gateway_request_duration_seconds_count[5m]))
-          * on (job, instance) group_left (cluster, node) henge_node_info
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info
       - record: henge:request_duration_seconds:p99
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (
             rate(henge_request_duration_seconds_bucket[5m]) or rate(henge_gateway_request_duration_seconds_bucket[5m])))
-          * on (job, instance) group_left (cluster, node) henge_node_info
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info
       - record: henge:gets:rate30m
         expr: |
-          sum by (job, cluster, status) (
+          sum by (job, namespace, cluster, status) (
             (rate(memcached_commands_total{command="get"}[30m])
               or rate(henge_gateway_requests_total{operation="read"}[30m]))
-            * on (job, instance) group_left (cluster) henge_node_info)
+            * on (job, instance) group_left (namespace, cluster) henge_node_info)
       # Below one get per second, the ratio is mostly noise.
       - record: henge:hit_ratio:rate30m
         expr: |
-          sum by (job, cluster) (henge:gets:rate30m{status="hit"}) / (sum by (job, cluster) (henge:gets:rate30m) > 1)
+          sum by (job, namespace, cluster) (henge:gets:rate30m{status="hit"})
+          / (sum by (job, namespace, cluster) (henge:gets:rate30m) > 1)
 
       - alert: HengeDown
-        expr: sum by (job, cluster) (henge:health:nodes{level="down"}) > 0
+        expr: sum by (job, namespace, cluster) (henge:health:nodes{level="down"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cluster }} has no quorum on {{ $value }} node(s), which cannot serve requests"
           runbook_url: file:///usr/share/henge/runbooks/HengeDown.md
 
-      # If all nodes are down, no node is left to report it. A job that was never scraped is known only by its name.
+      # If all nodes are down, no node is left to report it, and service discovery may have no target.
+      # A job that was never scraped is known only by its name.
       - alert: HengeSilent
         expr: |
-          group by (job, cluster) (last_over_time(henge_node_info[1d]) and on (job) up)
-          unless on (job, cluster) henge_node_info
+          group by (job, namespace, cluster) (last_over_time(henge_node_info[1d]))
+          unless on (job, namespace, cluster) henge_node_info
           or label_replace(
-            max by (job) (up{job=~".*henge.*"}) == 0 unless on (job) last_over_time(henge_node_info[1d]),
+            max by (job, namespace) (up{job=~".*henge.*"}) == 0
+            unless on (job, namespace) last_over_time(henge_node_info[1d]),
             "cluster", "$1", "job", "(.*)")
         for: 2m
         labels: {severity: critical}
@@ -69,7 +78,7 @@ groups:
           runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
 
       - alert: HengeDegraded
-        expr: sum by (job, cluster) (henge:health:nodes{level="degraded"}) > 0
+        expr: sum by (job, namespace, cluster) (henge:health:nodes{level="degraded"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -78,8 +87,8 @@ groups:
 
       - alert: HengeAtRisk
         expr: |
-          sum by (job, cluster) (henge:health:nodes{level="at risk"}) > 0
-          unless on (job, cluster) henge:restarting
+          sum by (job, namespace, cluster) (henge:health:nodes{level="at risk"}) > 0
+          unless on (job, namespace, cluster) henge:restarting
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -89,11 +98,11 @@ groups:
       # Uses the minimum, because an isolated node reports all other nodes as down.
       - alert: HengeNodeMissing
         expr: |
-          min by (job, cluster) (
+          min by (job, namespace, cluster) (
             (sum by (job, instance) (henge_members{liveness="down", lifecycle!="left"})
               - on (job, instance) henge_members_stopped)
-            * on (job, instance) group_left (cluster) henge_node_info > 0)
-          unless on (job, cluster) henge:restarting
+            * on (job, instance) group_left (namespace, cluster) henge_node_info > 0)
+          unless on (job, namespace, cluster) henge:restarting
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -103,10 +112,10 @@ groups:
       # Suppressed while a deliberately stopped node is within the re-replication delay (cluster.fill-delay).
       - alert: HengeShortOfCopies
         expr: |
-          max by (job, cluster) (
+          max by (job, namespace, cluster) (
             (henge_slices{state="short"} unless on (job, instance) henge_members_stopped > 0)
-            * on (job, instance) group_left (cluster) henge_node_info) > 0
-          unless on (job, cluster) henge:restarting
+            * on (job, instance) group_left (namespace, cluster) henge_node_info) > 0
+          unless on (job, namespace, cluster) henge:restarting
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -116,7 +125,7 @@ groups:
       - alert: HengeTaskStalled
         expr: |
           (henge_task_progress_ratio and henge_task_stalled == 1)
-          * on (job, instance) group_left (cluster, node) henge_node_info
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -135,13 +144,15 @@ groups:
       # A gateway that reaches no node cannot report to one, so only its own metrics show that.
       - alert: HengeGatewayErrors
         expr: |
-          group by (job, cluster) (
-            sum by (job, cluster) (
-              rate(henge_gateway_request_errors_total[5m]) * on (job, instance) group_left (cluster) henge_node_info)
-            / sum by (job, cluster) (
+          group by (job, namespace, cluster) (
+            sum by (job, namespace, cluster) (
+              rate(henge_gateway_request_errors_total[5m])
+              * on (job, instance) group_left (namespace, cluster) henge_node_info)
+            / sum by (job, namespace, cluster) (
               rate(henge_gateway_request_duration_seconds_count[5m])
-              * on (job, instance) group_left (cluster) henge_node_info) > 0.01
-            or henge_gateway_state{state="cut_off"} * on (job, instance) group_left (cluster) henge_gateway_info == 1)
+              * on (job, instance) group_left (namespace, cluster) henge_node_info) > 0.01
+            or henge_gateway_state{state="cut_off"}
+            * on (job, instance) group_left (namespace, cluster) henge_gateway_info == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -151,7 +162,7 @@ groups:
       - alert: HengeFalseMisses
         expr: |
           rate(henge_false_misses_total[5m])
-          * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
+          * on (job, instance) group_left (namespace, cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -163,7 +174,7 @@ groups:
       - alert: HengeDeletesDropped
         expr: |
           increase(henge_dropped_deletes_total[15m])
-          * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
+          * on (job, instance) group_left (namespace, cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -175,7 +186,7 @@ groups:
           (
             rate(memcached_connections_rejected_total[5m]) > 0 or rate(henge_accept_pauses_total[5m]) > 0
             or rate(henge_gateway_links_refused_total[5m]) > 0 or rate(henge_stalled_clients_total[5m]) > 0
-          ) * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info)
+          ) * on (job, instance) group_left (namespace, cluster, node, gateway) (henge_node_info or henge_gateway_info)
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -196,7 +207,7 @@ groups:
       - alert: HengeOpenMissesOverflow
         expr: |
           rate(henge_cache_aside_open_misses_dropped_total[5m])
-          * on (job, instance) group_left (cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
+          * on (job, instance) group_left (namespace, cluster, node, gateway) (henge_node_info or henge_gateway_info) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -220,7 +231,7 @@ groups:
         expr: |
           (sum by (job, instance) (rate(henge_evicted_age_seconds_bucket{le=~"300(.0)?"}[10m]))
             / (sum by (job, instance) (rate(henge_evicted_age_seconds_count[10m])) > 1))
-          * on (job, instance) group_left (cluster, node) henge_node_info > 0.5
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 0.5
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -233,7 +244,7 @@ groups:
       - alert: HengeMemoryNearLimit
         expr: |
           process_resident_memory_bytes / henge_memory_allowed_bytes
-          * on (job, instance) group_left (cluster, node) henge:process_info > 0.9
+          * on (job, instance) group_left (namespace, cluster, node) henge:process_info > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -246,7 +257,7 @@ groups:
       - alert: HengeClockOff
         expr: |
           abs(henge_clock_seconds - timestamp(henge_clock_seconds))
-          * on (job, instance) group_left (cluster, node) henge_node_info > 2
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 2
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -259,7 +270,7 @@ groups:
       - alert: HengeSealingRefused
         expr: |
           sum by (job, instance, cause) (rate(henge_sealing_refused_total{cause!="outdated"}[5m]))
-          * on (job, instance) group_left (cluster, node) henge_node_info > 0.1
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -269,11 +280,11 @@ groups:
 
       - alert: HengeSettingsDiffer
         expr: |
-          (count by (job, cluster) (group by (job, cluster, hash) (
-              henge_settings_info * on (job, instance) group_left (cluster) henge_node_info)) > 1
-            or max by (job, cluster) (
-              henge_members_differing * on (job, instance) group_left (cluster) henge_node_info) > 0)
-          unless on (job, cluster) henge:restarting
+          (count by (job, namespace, cluster) (group by (job, namespace, cluster, hash) (
+              henge_settings_info * on (job, instance) group_left (namespace, cluster) henge_node_info)) > 1
+            or max by (job, namespace, cluster) (
+              henge_members_differing * on (job, instance) group_left (namespace, cluster) henge_node_info) > 0)
+          unless on (job, namespace, cluster) henge:restarting
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -281,7 +292,7 @@ groups:
           runbook_url: file:///usr/share/henge/runbooks/HengeSettingsDiffer.md
 
       - alert: HengeDiskFailed
-        expr: henge_disk_failed * on (job, instance) group_left (cluster, node) henge_node_info == 1
+        expr: henge_disk_failed * on (job, instance) group_left (namespace, cluster, node) henge_node_info == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -291,7 +302,7 @@ groups:
       - alert: HengeDiskTierErrors
         expr: |
           (rate(henge_disk_write_errors_total[5m]) + rate(henge_disk_read_errors_total[5m]))
-          * on (job, instance) group_left (cluster, node) henge_node_info > 0
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -303,7 +314,7 @@ groups:
         expr: |
           group by (job, instance) (
             avg_over_time(henge_disk_state{state="stalled"}[5m]) > 0.25 or rate(henge_lookup_timeouts_total[5m]) > 1)
-          * on (job, instance) group_left (cluster, node) henge_node_info
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -313,7 +324,7 @@ groups:
       - alert: HengeDiskTierUnreadable
         expr: |
           increase(henge_disk_unreadable_items_total[15m])
-          * on (job, instance) group_left (cluster, node) henge_node_info > 0
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -325,7 +336,7 @@ groups:
         expr: |
           (rate(henge_disk_throttled_requests_total[5m]) + rate(henge_disk_held_entries_total[5m])
             + on (job, instance) sum by (job, instance) (rate(henge_disk_refused_items_total{reason!="size"}[5m])))
-          * on (job, instance) group_left (cluster, node) henge_node_info > 1
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -336,7 +347,7 @@ groups:
       - alert: HengeDiskTierWears
         expr: |
           rate(henge_disk_written_bytes_total[1d]) * 86400 / henge_disk_size_bytes
-          * on (job, instance) group_left (cluster, node) henge_node_info > 3
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 3
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -346,7 +357,9 @@ groups:
           runbook_url: file:///usr/share/henge/runbooks/HengeDiskTierWears.md
 
       - alert: HengeStandsStill
-        expr: increase(henge_stalls_total[10m]) * on (job, instance) group_left (cluster, node) henge_node_info > 5
+        expr: |
+          increase(henge_stalls_total[10m])
+          * on (job, instance) group_left (namespace, cluster, node) henge_node_info > 5
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -356,8 +369,9 @@ groups:
       # The range bridges the gaps of a node that returns and relapses.
       - alert: HengeNodeSick
         expr: |
-          max by (job, cluster, member, cause) (
-            max_over_time(henge_member_impaired[2m]) * on (job, instance) group_left (cluster) henge_node_info) > 0
+          max by (job, namespace, cluster, member, cause) (
+            max_over_time(henge_member_impaired[2m])
+            * on (job, instance) group_left (namespace, cluster) henge_node_info) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -367,7 +381,7 @@ groups:
       - alert: HengeCertificateExpires
         expr: |
           (henge_tls_certificate_expiry_seconds - time())
-          * on (job, instance) group_left (cluster, node) henge:process_info < 14 * 86400
+          * on (job, instance) group_left (namespace, cluster, node) henge:process_info < 14 * 86400
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -58,21 +58,21 @@ tests:
               runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
       - {alertname: HengeSilent, eval_time: 8m}
 
-  - name: HengeSilent resolves when the job is removed
+  - name: HengeSilent stays when service discovery removes the targets
     interval: 1m
     input_series:
-      - {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1 stale}
-      - {series: 'up{job="henge", instance="a"}', values: 1 0x8 stale}
+      - {series: 'henge_node_info{job="henge", instance="a", cluster="shop", node="n1"}', values: 1 stale _x18 1x5}
+      - {series: 'up{job="henge", instance="a"}', values: 1 0x2 stale _x15 1x5}
     alert_rule_test:
       - {alertname: HengeSilent, eval_time: 2m}
       - alertname: HengeSilent
-        eval_time: 9m
+        eval_time: 19m
         exp_alerts:
           - exp_labels: {severity: critical, job: henge, cluster: shop}
             exp_annotations:
               summary: "Prometheus cannot scrape any node of shop"
               runbook_url: file:///usr/share/henge/runbooks/HengeSilent.md
-      - {alertname: HengeSilent, eval_time: 10m}
+      - {alertname: HengeSilent, eval_time: 20m}
 
   - name: HengeDegraded ignores a failover
     interval: 1m
