@@ -293,7 +293,9 @@ class Kubelet:
     def _probe(self, pod: Pod, path: str) -> None:
         if pod.process.poll() is not None:
             raise nodes.ClusterError(f"{pod.name} has exited with {pod.process.returncode}")
-        was_live, pod.is_live = pod.is_live, pod.passes("livenessProbe")
+        # Earlier charts have no startup probe.
+        first = "startupProbe" if "startupProbe" in pod.container else "livenessProbe"
+        was_live, pod.is_live = pod.is_live, pod.passes("livenessProbe" if pod.is_live else first)
         if was_live and not pod.is_live:
             self.faults.append(f"{pod.name} failed its liveness probe: {pod.answer}")
         was_ready, pod.is_ready = pod.is_ready, pod.passes("readinessProbe")
@@ -306,6 +308,7 @@ class Kubelet:
         text = "".join(f"{pod.address} {pod.spec['hostname']}.{pod.spec['subdomain']}\n" for pod in pods)
         # The headless Service.
         text += "".join(f"{pod.address} {pod.spec['subdomain']}\n" for pod in pods)
+        text += "".join(f"{pod.address} {pod.spec['subdomain']}.default.svc\n" for pod in pods)
         # The clients' Service, which has no address of its own here.
         text += "".join(f"{pod.address} {pod.spec['subdomain'].removesuffix('-nodes')}\n" for pod in pods)
         for pod in (*pods, *self._sidecars, *readers):

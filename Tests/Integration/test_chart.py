@@ -12,7 +12,7 @@ import time
 
 import support
 from control_plane import HELM_3, PROGRAMS, ControlPlane, released_chart, require_programs
-from documents import TOP
+from documents import TOP, blocks
 from harness import load, nodes
 from harness.checker import Checker
 from harness.gateways import add_key
@@ -130,13 +130,11 @@ class ChartTest(ClusterTest):
 
     def start_sidecar(self, size: int) -> Pod:
         """Installs the chart, and waits until the example's sidecar passes its startup probe."""
-        run, directory = self.plane.run, self.plane.directory
-        run(f"helm install henge {CHART} {SMALL} --set size={size}")
+        run = self.plane.run
+        run(rf"helm install henge {CHART} {SMALL} --set size={size},settings.cluster\.name=shop")
         self.wait_for(size)
-        key = add_key(support.henge, directory / "gateways", "web")
-        run(f"kubectl create secret generic henge-gateways --from-file={directory}/gateways")
-        run(f"kubectl create secret generic web-gateway-key --from-file=gateway.key={key}")
-        run(f"helm upgrade henge {CHART} --reuse-values --set gateways.existingSecret=henge-gateways")
+        (block, _) = blocks("ops/kubernetes/README.md", "Add a gateway to an application")
+        self.plane.run_words("sh", "-euc", block.text)
         self.wait_for(size, "pods with the gateways file")
         example = json.loads(run("kubectl apply --dry-run=server -o json -f ops/kubernetes/gateway-sidecar.yaml"))
         # The load runs outside the pod.
@@ -170,6 +168,42 @@ class ChartTest(ClusterTest):
         self.assertEqual((checker.stale, checker.lost, checker.foreign), (0, 0, 0), self.kubelet.logs())
         self.assertEqual((running.counts.errors, running.counts.moved), (0, 0), running.trouble)
         self.assertTrue(sidecar.passes("livenessProbe"), sidecar.answer)
+        self.assertTrue(any((sidecar.root / "data").iterdir()), "the gateway has saved nothing")
+
+    @support.long
+    def test_an_application_keeps_its_key_and_its_tenant_until_it_is_removed(self) -> None:
+        self.start(is_ipv6=False)
+        run = self.plane.run
+
+        def change(applications: str) -> None:
+            run(f"helm upgrade --install henge {CHART} {SMALL} --set size=1 --set-json gateways.applications={applications}")
+
+        web, shop = '{"name":"web","tenant":"web"}', '{"name":"shop","namespace":"shop"}'
+        run("kubectl create namespace shop")
+        change(f"[{web}]")
+        self.wait_for(1)
+        example = json.loads(run("kubectl apply --dry-run=server -o json -f ops/kubernetes/gateway-sidecar.yaml"))
+        sidecar = self.kubelet.start_sidecar(example["spec"]["template"], {"HENGE_CLIENT_LISTEN": "web=0.0.0.0:11211"})
+
+        def is_ready() -> bool:
+            return nodes.http_get((sidecar.address, 11215), "/readyz", 5)[0] == 200
+
+        nodes.poll("the sidecar", time.monotonic() + 30, is_ready)
+        with contextlib.closing(Talk((sidecar.address, 11211))) as talk:
+            self.assertEqual((talk.set("key", "value"), talk.get("key")), ("STORED", "value"))
+        with contextlib.closing(Talk(self.kubelet.service)) as talk:
+            self.assertIsNone(talk.get("key"))
+
+        secret = "kubectl get secret {} -o jsonpath={{.data}}".format
+        first = run(secret("henge-web-gateway"))
+        change(f"[{web},{shop}]")
+        self.assertEqual(run(secret("henge-web-gateway")), first)
+        second = run(secret("henge-shop-gateway -n shop"))
+        change(f"[{shop}]")
+        self.assertEqual(run(secret("henge-shop-gateway -n shop")), second)
+        self.assertEqual(run("kubectl get statefulset henge -o jsonpath={.metadata.generation}"), "1")
+        self.kubelet.pods["henge-0"].update_volumes()
+        nodes.poll("the revocation", time.monotonic() + 60, lambda: not is_ready())
 
     @support.long
     def test_the_chart_with_users_tls_and_monitoring_takes_new_settings(self) -> None:

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import pathlib
 import re
 import shutil
 import subprocess
 import tempfile
+import tomllib
 import unittest
 
 import yaml
 
 import support
 from control_plane import HELM_3, PROGRAMS, released_chart, require_programs
-from documents import TOP
+from documents import TOP, blocks
 
 CHART = TOP / "ops/kubernetes/henge"
 NAME = "app.kubernetes.io/name"
@@ -78,6 +80,16 @@ class ChartSettingsTest(unittest.TestCase):
         self.assertCountEqual((CHART / "files/reloadable.txt").read_text().split(), reloadable_settings())
 
 
+class SidecarTest(unittest.TestCase):
+    def test_the_sidecar_of_the_readme_is_a_part_of_the_example(self) -> None:
+        (_, block) = blocks("ops/kubernetes/README.md", "Add a gateway to an application")
+        shown = yaml.safe_load(block.text)
+        example = yaml.safe_load((CHART.parent / "gateway-sidecar.yaml").read_text())["spec"]["template"]["spec"]
+        (short,), (whole,) = shown.pop("initContainers"), example["initContainers"]
+        self.assertLessEqual(set(short.pop("args")), set(whole["args"]))
+        self.assertEqual(({**example, **shown}, {**whole, **short}), (example, whole))
+
+
 class Helm4ValuesTest(unittest.TestCase):
     helm = PROGRAMS / "helm"
 
@@ -122,6 +134,67 @@ class Helm4ValuesTest(unittest.TestCase):
         self.assertEqual(spec["volumes"], plain_spec["volumes"] + PLATFORM["extraVolumes"])
         for field, value in (("env", "extraEnv"), ("volumeMounts", "extraVolumeMounts")):
             self.assertEqual(container_of(objects)[field], container_of(plain)[field] + PLATFORM[value])
+
+    @support.long
+    def test_services_containers_and_times_follow_their_values(self) -> None:
+        container = {"name": "exporter", "image": "exporter"}
+        service = {"type": "LoadBalancer", "loadBalancerSourceRanges": ["10.0.0.0/8"], "appProtocol": "memcached"}
+        values = {"service": {**service, "headless": True}, "sidecars": [container], "initContainers": [container]}
+        objects = self.render({**values, "minReadySeconds": 0, "livenessProbe": {"initialDelaySeconds": 0}})
+        usual, headless = objects["Service/x"]["spec"], objects["Service/x-headless"]["spec"]
+        self.assertEqual((usual["type"], usual["loadBalancerSourceRanges"]), ("LoadBalancer", ["10.0.0.0/8"]))
+        self.assertEqual([port["appProtocol"] for port in usual["ports"]], ["memcached"])
+        self.assertEqual(headless, {"clusterIP": "None", "selector": usual["selector"], "ports": usual["ports"]})
+        spec = pod_of(objects)["spec"]
+        self.assertEqual((spec["containers"][1:], spec["initContainers"]), ([container], [container]))
+        self.assertEqual(objects["StatefulSet/x"]["spec"]["minReadySeconds"], 0)
+        probe = container_of(self.render({}))["livenessProbe"]
+        self.assertEqual(container_of(objects)["livenessProbe"], {**probe, "initialDelaySeconds": 0})
+
+    @support.long
+    def test_a_starting_pod_has_time_to_load_its_memory(self) -> None:
+        for values, seconds in (({}, 1800), ({"memory": "250Gi"}, 10_240), ({"startupProbe": {"periodSeconds": 1}}, 1800)):
+            probe = container_of(self.render(values))["startupProbe"]
+            self.assertEqual(probe["periodSeconds"] * probe["failureThreshold"], seconds)
+
+    @support.long
+    def test_a_global_registry_replaces_that_of_the_image(self) -> None:
+        for repository, path in (("henge", "henge"), ("team/henge", "team/henge"), ("a.example:5000/b/henge", "b/henge")):
+            objects = self.render({"global": {"imageRegistry": "mirror"}, "image": {"repository": repository, "tag": "1"}})
+            for pod in (pod_of(objects), objects["Pod/x-test"]):
+                self.assertEqual(pod["spec"]["containers"][0]["image"], f"mirror/{path}:1")
+
+    @support.long
+    def test_a_memory_limit_that_a_pod_could_exceed_is_refused(self) -> None:
+        self.render({"memory": "128Mi"})
+        self.assert_refused({"memory": "128M"}, "at least 128Mi")
+        self.assert_refused({"resources": {"limits": {"memory": "64Mi"}}}, "at least 128Mi")
+        self.assert_refused({"memory": "128Mi", "workers": 2}, "at least 136Mi")
+        self.assert_refused({"memory": "128Mi", "settings": {"workers": 4}}, "at least 152Mi")
+
+    @support.long
+    def test_each_application_gets_a_key_that_the_nodes_know_and_their_settings(self) -> None:
+        applications = ["web", {"name": "shop", "namespace": "other", "tenant": "shop"}]
+        settings = {"cluster.name": "a", "store.max-item-size": 2_000_000, "log.level": "debug"}
+        values = {"gateways": {"applications": applications}, "settings": settings, "networkPolicy": {"enabled": True}}
+        objects = self.render(values, "--namespace", "cache")
+
+        def content(secret: str, entry: str) -> str:
+            return base64.b64decode(objects[f"Secret/{secret}"]["data"][entry]).decode()
+
+        web, shop = (content(f"x-{name}-gateway", "gateway.key") for name in ("web", "shop"))
+        self.assertNotEqual(web, shop)
+        lines = [f"web - read,write,flush {web}", f"shop shop read,write,flush {shop}"]
+        self.assertEqual(content("x-gateway-keys", "gateways").splitlines(), lines)
+        self.assertEqual(objects["Secret/x-shop-gateway"]["metadata"]["namespace"], "other")
+        expected = {
+            "client": {"listen": ["shop=11211"]},
+            "cluster": {"gateway-key-file": "gateway.key", "name": "a", "seeds": ["x-nodes.cache.svc"]},
+            "store": {"max-item-size": 2_000_000},
+        }
+        self.assertEqual(tomllib.loads(content("x-shop-gateway", "gateway.toml")), expected)
+        peers = [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "other"}}}]
+        self.assertIn({"from": peers, "ports": [{"port": 11212}]}, objects["NetworkPolicy/x"]["spec"]["ingress"])
 
     @support.long
     def test_a_host_clock_reaches_the_nodes_and_makes_only_them_privileged(self) -> None:
@@ -169,6 +242,13 @@ class Helm4ValuesTest(unittest.TestCase):
                 self.assertEqual(comment, "# henge: apply on change")
                 before, after = data["henge.toml"].split('client.listen = "0.0.0.0:11211"\n')
                 data["henge.toml"] = before + after
+                # Services name their type and protocols, and every pod has a startup probe.
+                self.assertEqual(objects["Service/x"]["spec"].pop("type"), "ClusterIP")
+                for port in objects["Service/x"]["spec"]["ports"] + objects["Service/x-nodes"]["spec"]["ports"]:
+                    protocol = {"cluster-udp": None, "metrics": "http"}.get(port["name"], "tcp")
+                    self.assertEqual(port.pop("appProtocol", None), protocol)
+                if "disk" not in values:
+                    del container_of(objects)["startupProbe"]
                 # Each rendering draws a key.
                 objects["Secret/x-key"]["data"] = expected["Secret/x-key"]["data"]
                 self.assertEqual(objects, expected)
@@ -233,6 +313,11 @@ class Helm4ValuesTest(unittest.TestCase):
             ({"podLabels": {NAME: "shop"}}, "remove it from podLabels"),
             ({"podLabels": {"version": 1}}, "version"),
             ({"image": {"digest": "latest"}}, "digest"),
+            ({"gateways": {"applications": ["a"], "existingSecret": "b"}}, "set either"),
+            ({"gateways": {"applications": ["a", {"name": "a"}]}}, "twice"),
+            ({"gateways": {"applications": ["a b"]}}, "applications"),
+            ({"service": {"loadBalancerSourceRanges": ["10.0.0.0/8"]}}, "unless service.type"),
+            ({"startupProbe": {"period": 1}}, "period"),
             ({"resources": {"limit": {}}}, "limit"),
             ({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "delete"}}, "whenScaled"),
         ):

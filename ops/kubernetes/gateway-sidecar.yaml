@@ -1,4 +1,5 @@
-# An application with a gateway in its pod; it connects to 127.0.0.1:11211. README.md says how to create the secret.
+# An application with a gateway in its pod; it connects to 127.0.0.1:11211. The chart's value
+# gateways.applications={web} creates its secret.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -23,8 +24,8 @@ spec:
           image: henge:0.8.0
           args:
             - gateway
-            - --seeds=henge-nodes
-            - --gateway-key-file=/etc/henge/key/gateway.key
+            - --config=/etc/henge/gateway/gateway.toml
+            - --data-dir=/data
             # The address that the kubelet probes, IPv4 or IPv6.
             - --metrics-listen=[$(POD_IP)]:11215
           env:
@@ -35,6 +36,7 @@ spec:
           startupProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 1
+            failureThreshold: 60
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
           resources:
@@ -47,7 +49,11 @@ spec:
             capabilities: {drop: [ALL]}
             seccompProfile: {type: RuntimeDefault}
           volumeMounts:
-            - {name: henge-key, mountPath: /etc/henge/key, readOnly: true}
+            - {name: henge-gateway, mountPath: /etc/henge/gateway, readOnly: true}
+            - {name: henge-data, mountPath: /data}
       volumes:
-        - name: henge-key
-          secret: {secretName: web-gateway-key, defaultMode: 0440}
+        - name: henge-gateway
+          secret: {secretName: henge-web-gateway, defaultMode: 0440}
+        # Failed deletes and the list of nodes outlast a crash of the gateway here.
+        - name: henge-data
+          emptyDir: {}

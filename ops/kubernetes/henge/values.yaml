@@ -2,6 +2,7 @@
 # RELEASE-henge or RELEASE-ALIAS. Changing it creates a new, empty cluster.
 fullnameOverride: ""
 
+# global.imageRegistry, which a parent chart may set, replaces the registry of image.repository.
 image:
   repository: henge
   # Defaults to the chart's appVersion.
@@ -18,7 +19,8 @@ size: 3
 replicas: 1
 # An installation is refused if replicas is 3 or more and not below size, unless this is true. An upgrade only warns.
 confirmReplicas: false
-# The memory limit of each pod. The store takes 75% of it.
+# The memory limit of each pod. The store takes up to 75% of it. It must be at least 128Mi, and 8Mi more for each
+# further worker.
 memory: 1Gi
 # The CPU request of each pod, and its number of worker threads.
 workers: 1
@@ -43,6 +45,13 @@ podLabels: {}
 podAnnotations: {}
 # The clients' Service.
 service:
+  # ClusterIP, NodePort or LoadBalancer. The last two can expose the cache: set users, or limit the sources.
+  type: ClusterIP
+  loadBalancerSourceRanges: []
+  # Of the client ports. With tcp, a service mesh does not try to detect the protocol.
+  appProtocol: tcp
+  # Adds the Service NAME-headless, whose name has the addresses of all ready pods.
+  headless: false
   annotations: {}
 serviceAccount:
   annotations: {}
@@ -51,6 +60,17 @@ serviceAccount:
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+# More containers in each pod, with their own resources.
+sidecars: []
+initContainers: []
+
+# How long a restarted pod must be ready before a rollout goes on.
+minReadySeconds: 15
+# Times and thresholds that replace the chart's, such as {periodSeconds: 5, failureThreshold: 6}. By default a starting
+# pod has 30 minutes to load its saved store, or a second for every 25Mi of memory if that is longer.
+startupProbe: {}
+readinessProbe: {}
+livenessProbe: {}
 
 # The device with the clock of the machines' host, such as /dev/ptp_kvm; see docs/clocks.md. Every machine must have it.
 # Kubernetes lets only a privileged container open a device, so this makes the nodes privileged.
@@ -67,7 +87,10 @@ users:
   # A secret with the entry users, written by 'henge user add'. If empty, clients need no password.
   existingSecret: ""
 gateways:
-  # A secret with the entry gateways, written by 'henge gateway-key add'. If empty, no gateway can connect.
+  # Each application gets the secret NAME-APPLICATION-gateway, with the key and the settings of its gateways. An entry
+  # is a name, or {name: shop, namespace: shop, tenant: shop} for another namespace or a key space of its own.
+  applications: []
+  # Instead, a secret with the entry gateways, written by 'henge gateway-key add'. Without either, no gateway can connect.
   existingSecret: ""
 tls:
   # A secret of the type kubernetes.io/tls. It opens port 11214.

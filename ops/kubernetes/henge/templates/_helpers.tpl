@@ -104,3 +104,28 @@ For {{ $replicas }} pods, set size={{ $replicas }} and replicas=1. If you do mea
 {{- if .Values.tls.existingSecret }}{{ $_ := set $ports "memcache-tls" 11214 }}{{ end }}
 {{- toJson $ports }}
 {{- end }}
+
+{{/* The client ports of a Service. */}}
+{{- define "henge.servicePorts" -}}
+{{- $protocol := dig "appProtocol" "tcp" (.Values.service | default dict) }}
+{{- range $name, $port := include "henge.clientPorts" . | fromJson }}
+- {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}{{ with $protocol }}, appProtocol: {{ quote . }}{{ end }} }
+{{- end }}
+{{- end }}
+
+{{/* The value gateways.applications as JSON, each with its name, namespace and tenant. The tenant "-" is none. */}}
+{{- define "henge.applications" -}}
+{{- $all := list }}
+{{- range .Values.gateways.applications }}
+{{- $given := kindIs "string" . | ternary (dict "name" .) . }}
+{{- $all = append $all (merge dict $given (dict "namespace" $.Release.Namespace "tenant" "-")) }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{/* The secret with the keys of all gateways. Empty if no gateway can connect. */}}
+{{- define "henge.gatewaysSecret" -}}
+{{- if .Values.gateways.applications }}{{ include "henge.name" . }}-gateway-keys
+{{- else }}{{ .Values.gateways.existingSecret }}
+{{- end }}
+{{- end }}

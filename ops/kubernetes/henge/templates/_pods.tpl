@@ -20,8 +20,13 @@ securityContext:
 
 {{/* The fields that their containers share. */}}
 {{- define "henge.containerFields" -}}
-{{- $image := .Values.image -}}
-image: {{ $image.repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}
+{{- $image := .Values.image }}
+{{- $repository := $image.repository }}
+{{- with (.Values.global | default dict).imageRegistry }}
+{{- /* A first part with a dot or a port, or localhost, is a registry. */}}
+{{- $repository = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $repository "") }}
+{{- end -}}
+image: {{ $repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ $image.tag | default .Chart.AppVersion }}{{ end }}
 {{- with $image.pullPolicy }}
 imagePullPolicy: {{ . }}
 {{- end }}
@@ -61,6 +66,22 @@ values.yaml of a parent remove them.
 {{- $rules := $affinity.podAntiAffinity | default dict }}
 {{- $_ := set $rules $kind (prepend (get $rules $kind | default list) $rule) }}
 {{- set $affinity "podAntiAffinity" $rules | toYaml }}
+{{- end }}
+
+{{/* The probes of a node, with the times of the values. */}}
+{{- define "henge.probes" -}}
+{{- /* A node opens the port only when it has loaded its saved store, which a killed node would lose. */}}
+{{- $seconds := max 1800 (div (include "henge.memory" . | include "henge.mebibytes") 25) }}
+{{- $period := dig "periodSeconds" 2 (.Values.startupProbe | default dict) }}
+{{- $live := dict "path" "/livez" "port" "metrics" }}
+{{- $probes := dict }}
+{{- $_ := set $probes "startupProbe" (dict "httpGet" $live "periodSeconds" 2 "timeoutSeconds" 5 "failureThreshold" (divf $seconds $period | ceil | int)) }}
+{{- $_ := set $probes "readinessProbe" (dict "httpGet" (dict "path" "/readyz" "port" "metrics") "periodSeconds" 2 "failureThreshold" 2) }}
+{{- $_ := set $probes "livenessProbe" (dict "httpGet" $live "initialDelaySeconds" 10 "periodSeconds" 10 "timeoutSeconds" 5) }}
+{{- range $name, $probe := $probes }}
+{{- range $key, $value := index $.Values $name }}{{ $_ := set $probe $key $value }}{{ end }}
+{{- end }}
+{{- toYaml $probes }}
 {{- end }}
 
 {{/* The memory limit of a node. */}}

@@ -28,9 +28,16 @@ spec:
         {{- range include "henge.clientPorts" . | fromJson }}
         - port: {{ . }}
         {{- end }}
-        {{- if .Values.gateways.existingSecret }}
+        {{- if include "henge.gatewaysSecret" . }}
         - port: 11212
         {{- end }}
+    {{- range include "henge.applications" . | fromJsonArray }}
+    {{- if ne .namespace $.Release.Namespace }}
+    - from:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ quote .namespace }} } }
+      ports: [{port: 11212}]
+    {{- end }}
+    {{- end }}
     - from: {{ toJson .Values.networkPolicy.monitoring }}
       ports: [{port: 11215}]
     {{- with include "henge.testName" . }}

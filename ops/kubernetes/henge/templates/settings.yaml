@@ -12,7 +12,7 @@
 {{- $_ := set $settings "client.users-file" "/etc/henge/users/users" }}
 {{- $_ := set $settings "admin.hide-keys" true }}
 {{- end }}
-{{- if .Values.gateways.existingSecret }}
+{{- if include "henge.gatewaysSecret" . }}
 {{- $_ := set $settings "cluster.gateways-file" "/etc/henge/gateways/gateways" }}
 {{- end }}
 {{- if .Values.tls.existingSecret }}

@@ -2,7 +2,7 @@
 {{- $diskSize := include "henge.diskSize" . }}
 {{- $secrets := dict "key" (.Values.key.existingSecret | default (printf "%s-key" $fullname)) }}
 {{- with .Values.users.existingSecret }}{{ $_ := set $secrets "users" . }}{{ end }}
-{{- with .Values.gateways.existingSecret }}{{ $_ := set $secrets "gateways" . }}{{ end }}
+{{- with include "henge.gatewaysSecret" . }}{{ $_ := set $secrets "gateways" . }}{{ end }}
 {{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
 {{- /* Kubernetes would silently drop one of two variables or volumes with the same name. */}}
 {{- range .Values.extraEnv }}
@@ -27,7 +27,7 @@ spec:
   serviceName: {{ $fullname }}-nodes
   # With ordered startup, the first pod would wait forever for the other seeds.
   podManagementPolicy: Parallel
-  minReadySeconds: 15
+  minReadySeconds: {{ kindIs "invalid" .Values.minReadySeconds | ternary 15 .Values.minReadySeconds | int }}
   {{- with .Values.persistentVolumeClaimRetentionPolicy }}
   persistentVolumeClaimRetentionPolicy: {{ toJson . }}
   {{- end }}
@@ -52,6 +52,9 @@ spec:
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: {{ eq .Values.spread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
           labelSelector: {{ include "henge.podSelector" . }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
       {{- end }}
       containers:
         - name: henge
@@ -84,23 +87,7 @@ spec:
             preStop:
               exec:
                 command: [sh, /etc/henge/settings/pre-stop.sh, {{ .Values.stopDelaySeconds | quote }}]
-          {{- if $diskSize }}
-          # Before it opens this port, a node loads its saved store or reads the tier's summaries.
-          startupProbe:
-            httpGet: {path: /livez, port: metrics}
-            periodSeconds: 2
-            timeoutSeconds: 5
-            failureThreshold: 900
-          {{- end }}
-          readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 2
-            failureThreshold: 2
-          livenessProbe:
-            httpGet: {path: /livez, port: metrics}
-            initialDelaySeconds: 10
-            periodSeconds: 10
-            timeoutSeconds: 5
+          {{- include "henge.probes" . | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             {{- if $diskSize }}
@@ -116,6 +103,9 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+        {{- range .Values.sidecars }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
         - name: settings
           configMap:
