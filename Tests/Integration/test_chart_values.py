@@ -153,14 +153,24 @@ class Helm4ValuesTest(unittest.TestCase):
 
     @support.long
     def test_a_starting_pod_has_time_to_load_its_memory(self) -> None:
-        for values, seconds in (({}, 1800), ({"memory": "250Gi"}, 10_240), ({"startupProbe": {"periodSeconds": 1}}, 1800)):
+        for values, seconds in (
+            ({}, 1800),
+            ({"memory": "250Gi"}, 10_240),
+            ({"startupProbe": {"periodSeconds": 1}}, 1800),
+        ):
             probe = container_of(self.render(values))["startupProbe"]
             self.assertEqual(probe["periodSeconds"] * probe["failureThreshold"], seconds)
 
     @support.long
     def test_a_global_registry_replaces_that_of_the_image(self) -> None:
-        for repository, path in (("henge", "henge"), ("team/henge", "team/henge"), ("a.example:5000/b/henge", "b/henge")):
-            objects = self.render({"global": {"imageRegistry": "mirror"}, "image": {"repository": repository, "tag": "1"}})
+        for repository, path in (
+            ("henge", "henge"),
+            ("team/henge", "team/henge"),
+            ("a.example:5000/b/henge", "b/henge"),
+        ):
+            objects = self.render(
+                {"global": {"imageRegistry": "mirror"}, "image": {"repository": repository, "tag": "1"}}
+            )
             for pod in (pod_of(objects), objects["Pod/x-test"]):
                 self.assertEqual(pod["spec"]["containers"][0]["image"], f"mirror/{path}:1")
 
