@@ -176,9 +176,8 @@ class ChartTest(ClusterTest):
         run = self.plane.run
 
         def change(applications: str) -> None:
-            run(
-                f"helm upgrade --install henge {CHART} {SMALL} --set size=1 --set-json gateways.applications={applications}"
-            )
+            values = f"--set size=1 --set-json gateways.applications={applications}"
+            run(f"helm upgrade --install henge {CHART} {SMALL} {values}")
 
         web, shop = '{"name":"web","tenant":"web"}', '{"name":"shop","namespace":"shop"}'
         run("kubectl create namespace shop")

@@ -82,9 +82,10 @@ metadata:
   name: henge
   labels: {"app.kubernetes.io/name":"henge"}
 spec:
+  type: ClusterIP
   selector: {app.kubernetes.io/name: "henge"}
   ports:
-    - {name: memcache, port: 11211, targetPort: memcache }
+    - {name: memcache, port: 11211, targetPort: memcache, appProtocol: "tcp" }
 ---
 # Nodes discover each other here. It includes unready pods, because a node becomes ready only after it has joined.
 apiVersion: v1
@@ -97,9 +98,9 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: "henge"}
   ports:
-    - {name: cluster-tcp, port: 11212, protocol: TCP}
+    - {name: cluster-tcp, port: 11212, protocol: TCP, appProtocol: tcp}
     - {name: cluster-udp, port: 11212, protocol: UDP}
-    - {name: metrics, port: 11215}
+    - {name: metrics, port: 11215, appProtocol: http}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -170,14 +171,25 @@ spec:
             preStop:
               exec:
                 command: [sh, /etc/henge/settings/pre-stop.sh, "5"]
-          readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 2
-            failureThreshold: 2
           livenessProbe:
-            httpGet: {path: /livez, port: metrics}
+            httpGet:
+              path: /livez
+              port: metrics
             initialDelaySeconds: 10
             periodSeconds: 10
+            timeoutSeconds: 5
+          readinessProbe:
+            failureThreshold: 2
+            httpGet:
+              path: /readyz
+              port: metrics
+            periodSeconds: 2
+          startupProbe:
+            failureThreshold: 900
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 2
             timeoutSeconds: 5
           volumeMounts:
             - {name: data, mountPath: /data}
