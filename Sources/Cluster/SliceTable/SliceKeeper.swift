@@ -170,7 +170,7 @@ package struct SliceKeeper: Sendable {
     /// A replica may have replied to clients up to this position, before its acknowledgement arrived here.
     private var answeredByReplica: UInt64 = 0
     /// The epoch of the streams to the followers.
-    private var streamEpoch: UInt32 = 0
+    package private(set) var streamEpoch: UInt32 = 0
     private var lastStream: UInt64 = 0
     /// When the stream that this node followed broke.
     private var brokenAt: Instant?

@@ -55,6 +55,16 @@ import Testing
         #expect(cluster.look(node) { $0.features.isQuiet })
     }
 
+    @Test func `a node that does not answer is asked for an item less and less often`() throws {
+        let cluster = try losing(at: [0])
+        for _ in 0..<50 {
+            cluster.advance(0)
+            cluster.pass(ItemRepairs.retryMilliseconds)
+        }
+        let count = cluster.take(to: 1).count { $0.kind == .repair }
+        #expect((ItemRepairs.promptRequestsMax..<20).contains(count))
+    }
+
     @Test(arguments: [RequestFrame.Verb.set, .delete])
     func `a late copy does not undo a write`(verb: RequestFrame.Verb) throws {
         let cluster = try losing(at: [0])

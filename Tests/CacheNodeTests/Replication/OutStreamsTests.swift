@@ -29,8 +29,18 @@ import Testing
         #expect(streams.progress(of: accepted, at: 1, watermark: StreamWatermark()) == .completes)
         streams.follow(at: 1)
         #expect(streams.all.map(\.isFlowing) == [false, true])
-        #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 9)) == nil)
-        #expect(streams.overdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: 10)) == 0)
+    }
+
+    @Test func `an unanswered offer is repeated under its id, each time after twice as long`() {
+        var streams = offered()
+        streams.follow(at: 1)
+        var times: [UInt64] = []
+        for time: UInt64 in 0..<200 {
+            let stream = streams.takeOverdueOffer(after: 10, now: now.instant.advanced(byMilliseconds: time))
+            if stream != nil { times.append(time) }
+            #expect(stream == nil || stream?.id == 1)
+        }
+        #expect(times == [10, 30, 70, 150])
     }
 
     @Test func `a resync ends when all parts are sent and the replica reports a position`() {

@@ -154,8 +154,8 @@ import Testing
         cluster.request(0, .set, keys[0], "a")
         cluster.offer([0, 1])
         let offer = cluster.network.removeFirst()
-        cluster.pass(1000)
-        cluster.advance(0)
+        let replica = cluster.nodes[1].number
+        cluster.change(0) { $0.interrupt(replica, &$1) }
         let again = cluster.take(to: 1)
         try cluster.deliver(offer)
         #expect(cluster.network.map(\.kind) == [.comparison, .pull])

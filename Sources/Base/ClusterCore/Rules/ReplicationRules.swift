@@ -93,6 +93,8 @@ package struct ReplicationRules: RuleSet {
     package var leaseAwaitsShards = true
     /// A replica is resynced from the changed keys only if these are all the writes since its watermark.
     package var repairsFromCompleteList = true
+    /// A replica keeps a stream whose offer is repeated.
+    package var acceptsRepeatedOffers = true
     /// A node asks for no more resync data than its window allows.
     package var resyncsWithinWindow = true
     /// The nodes that have a slice report their evictions to each other.

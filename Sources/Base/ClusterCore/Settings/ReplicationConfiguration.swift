@@ -26,7 +26,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var lateMilliseconds: UInt64 = 200
     /// The short deadline: how long a reply waits for a replica on a node that was recently late.
     package var lateDeadlineMilliseconds: UInt64 = 10
-    /// How long an offer waits for an answer before it is made again.
+    /// How long an offer waits for an answer before it is first repeated.
     package var offerMilliseconds: UInt64 = 1000
     /// How long after a refusal the next offer is made.
     package var retryMilliseconds: UInt64 = 10
@@ -34,7 +34,7 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var resyncsMax = 256
     /// The bytes of resync data that a node has asked for and not received: it starts in the middle of this range.
     package var resyncWindowBytes = (256 << 10)...(4 << 20)
-    /// After this long, a replica asks again for a part of a slice.
+    /// How long a request for a part of a slice waits for an answer before it is first repeated.
     package var pullMilliseconds: UInt64 = 5000
     /// Writes and evictions that a node's primaries remember for replicas that return. Each takes 24 bytes.
     package var changedKeysMax = 1 << 18

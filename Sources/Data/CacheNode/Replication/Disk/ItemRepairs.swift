@@ -20,6 +20,8 @@ struct ItemRepairs {
     static let countMax = 1024
     /// A request without a response is repeated after this time.
     static let retryMilliseconds: UInt64 = 100
+    /// A client may be waiting, so that time grows only after so many requests on one stream.
+    static let promptRequestsMax = 10
     /// Repairs that no client waits for begin only below these limits.
     private static let backgroundCountMax = 128
     private static let backgroundBytesMax = 256 << 10
@@ -46,7 +48,12 @@ struct ItemRepairs {
     mutating func noteRequest(_ hash: UInt64, on stream: UInt64?, now: Instant) {
         if let stream { repairs[hash]?.requests[stream, default: 0] += 1 }
         repairs[hash]?.attempts += 1
-        repairs[hash]?.dueAt = now.advanced(byMilliseconds: Self.retryMilliseconds)
+        let requestCount = stream.flatMap { repairs[hash]?.requests[$0] } ?? 0
+        let delay = Backoff.milliseconds(
+            Self.retryMilliseconds,
+            repetitions: max(0, requestCount - Self.promptRequestsMax)
+        )
+        repairs[hash]?.dueAt = now.advanced(byMilliseconds: delay)
     }
 
     mutating func noteLacking(_ item: LostItem, at peer: PeerNumber) {

@@ -9,8 +9,8 @@ import SliceTable
 ///        └─────── equal watermarks ─────────┘
 struct OutStream {
     enum State {
-        /// Nothing is sent until the replica has responded to the offer.
-        case offered(StreamWatermark, since: Instant)
+        /// Nothing is sent until the replica has responded to the offer, which was last sent at `since`.
+        case offered(StreamWatermark, since: Instant, repetitions: Int)
         /// The replica asks for the content part by part.
         case pulled
         /// All content is sent.
@@ -71,14 +71,6 @@ struct OutStreams {
 
     func flowing(to replica: NodeSlot) -> Int? { all.firstIndex { $0.replica == replica && $0.isFlowing } }
 
-    /// The index of the first offer that has been unanswered for at least `milliseconds`.
-    func overdueOffer(after milliseconds: UInt64, now: Instant) -> Int? {
-        all.firstIndex { stream in
-            guard case .offered(_, let since) = stream.state else { return false }
-            return now.milliseconds(since: since) >= milliseconds
-        }
-    }
-
     @inline(__always)
     mutating func prefetch() { Prefetch.read(storageOf: &all) }
 
@@ -97,7 +89,23 @@ struct OutStreams {
         now: Instant
     ) {
         precondition(!all.contains { $0.id == id }, "stream \(id) is open already")
-        all.append(OutStream(replica: replica, peer: peer, id: id, state: .offered(watermark, since: now)))
+        all.append(
+            OutStream(replica: replica, peer: peer, id: id, state: .offered(watermark, since: now, repetitions: 0))
+        )
+    }
+
+    /// Returns an offer that has to be sent again, and restarts its wait; nil if there is none.
+    ///
+    /// - Parameter milliseconds: the wait before the first repetition.
+    mutating func takeOverdueOffer(after milliseconds: UInt64, now: Instant) -> OutStream? {
+        for index in all.indices {
+            guard case .offered(let watermark, let since, let count) = all[index].state,
+                now.milliseconds(since: since) >= Backoff.milliseconds(milliseconds, repetitions: count)
+            else { continue }
+            all[index].state = .offered(watermark, since: now, repetitions: count + 1)
+            return all[index]
+        }
+        return nil
     }
 
     mutating func remove(at index: Int) -> OutStream { all.remove(at: index) }
@@ -147,7 +155,7 @@ struct OutStreams {
         watermark: @autoclosure () -> StreamWatermark
     ) -> Progress {
         switch all[index].state {
-        case .offered(let offered, _):
+        case .offered(let offered, _, _):
             if acknowledgement.position != nil { return offered == watermark() ? .completes : .outdated }
         case .finishing: if acknowledgement.position != nil { return .completes }
         case .pulled, .following: break

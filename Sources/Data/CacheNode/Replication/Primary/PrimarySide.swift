@@ -474,17 +474,34 @@ struct PrimarySide: ~Copyable {
         )
         core.peers.noteStream(to: peer)
         core.commit(change)
+        offer(follower.stream, of: slice, epoch: epoch, at: watermark, to: peer, core, &turn)
+    }
+
+    /// Sends the overdue offers again as they were, so that a late answer to the first one still starts the stream.
+    static func repeatOffers(_ change: borrowing StateChange, _ core: borrowing ShardCore, _ turn: inout Turn) {
+        let (slice, limit, now) = (change.slice, core.configuration.offerMilliseconds, turn.now.instant)
+        while let stream = change.state.streams.takeOverdueOffer(after: limit, now: now),
+            case .offered(let watermark, _, _) = stream.state
+        {
+            let epoch = slice.state.keeper.streamEpoch
+            offer(stream.id, of: slice, epoch: epoch, at: watermark, to: stream.peer, core, &turn)
+        }
+    }
+
+    private static func offer(
+        _ stream: UInt64,
+        of slice: ShardSlice,
+        epoch: UInt32,
+        at watermark: StreamWatermark,
+        to peer: PeerNumber,
+        _ core: borrowing ShardCore,
+        _ turn: inout Turn
+    ) {
         let row = core.store.row(slice.number).pointee
         let size = SliceSize(items: row.count, bytes: row.bytes)
         turn.send(to: .peer(peer)) {
-            SliceMessage.offer(
-                slice: slice.number,
-                epoch: epoch,
-                stream: follower.stream,
-                watermark: watermark,
-                size: size
-            )
-            .append(to: &$0)
+            SliceMessage.offer(slice: slice.number, epoch: epoch, stream: stream, watermark: watermark, size: size)
+                .append(to: &$0)
         }
     }
 

@@ -44,6 +44,9 @@ struct ReplicaSide: ~Copyable {
         _ turn: inout Turn
     ) {
         guard let peer = core.peers[offer.peer] else { return }
+        if core.configuration.rules.acceptsRepeatedOffers, slice.follows(offer.stream, of: offer.peer, core.peers) {
+            return Self.repeatAcceptance(of: offer, slice, target, &turn)
+        }
         let (base, view) = (core.itemCount(of: slice.number) > 0 ? slice.watermark : nil, slice.view)
         let change = slice.beginChange()
         let answer = change.state.keeper.offer(
@@ -66,6 +69,32 @@ struct ReplicaSide: ~Copyable {
         resyncs.announceComparison(offer, slice, target, core, &turn)
         guard answer == .equal else { return resyncs.begin(offer, slice, target, &features, &core, &turn) }
         core.store.beginFollowing(slice: slice.number)
+        Self.acknowledge(offer, of: slice, target, &turn)
+        features.didAcknowledge(slice, to: target, &core, &turn)
+    }
+
+    /// Answers the offer of the stream that this node follows already. The first answer is probably still on its way.
+    private static func repeatAcceptance(
+        of offer: StreamOffer,
+        _ slice: ShardSlice,
+        _ target: Turn.Target,
+        _ turn: inout Turn
+    ) {
+        // The primary sends entries only when it has the answer.
+        guard slice.state.source?.applied == 0 else { return }
+        if !slice.isComplete {
+            ResyncPuller.accept(offer, slice, target, &turn)
+        } else if slice.watermark == offer.watermark {
+            acknowledge(offer, of: slice, target, &turn)
+        }
+    }
+
+    private static func acknowledge(
+        _ offer: StreamOffer,
+        of slice: ShardSlice,
+        _ target: Turn.Target,
+        _ turn: inout Turn
+    ) {
         turn.send(to: target) {
             AcknowledgementFrame(
                 slice: slice.number,
@@ -75,7 +104,6 @@ struct ReplicaSide: ~Copyable {
             )
             .append(to: &$0)
         }
-        features.didAcknowledge(slice, to: target, &core, &turn)
     }
 
     /// Replaces the stream that the node follows, with its held entries and open pulls.

@@ -33,6 +33,8 @@ struct PullQueue {
     private var comparisons = SliceSet(slices: Slice.count)
     private var comparisonCount = 0
     private var arrivals = Arrivals()
+    /// How often requests have timed out since the queue was last idle.
+    private var timeoutCount = 0
 
     var isIdle: Bool { waitingCount == 0 && requests.isEmpty }
     var waitingCount: Int { resyncCount + comparisonCount }
@@ -81,11 +83,18 @@ struct PullQueue {
         requests.append(Request(resync: resync, bytes: bytes, sentAt: now))
     }
 
-    /// Queues again the resyncs whose requests are older than `milliseconds`, or whose primary is `isLost`.
+    /// Queues again the resyncs whose requests have timed out, or whose primary is `isLost`.
+    ///
+    /// - Parameter milliseconds: the first timeout.
     mutating func expire(after milliseconds: UInt64, now: Instant, isLost: (Resync) -> Bool) {
-        func isOver(_ request: Request) -> Bool {
-            now.milliseconds(since: request.sentAt) >= milliseconds || isLost(request.resync)
+        guard !isIdle else {
+            timeoutCount = 0
+            return
         }
+        let timeout = Backoff.milliseconds(milliseconds, repetitions: timeoutCount)
+        func isLate(_ request: Request) -> Bool { now.milliseconds(since: request.sentAt) >= timeout }
+        func isOver(_ request: Request) -> Bool { isLate(request) || isLost(request.resync) }
+        if requests.contains(where: isLate) { timeoutCount += 1 }
         waiting += requests.filter(isOver).map(\.resync)
         requests.removeAll(where: isOver)
     }

@@ -28,9 +28,14 @@ struct ResyncPuller {
             pull(resync, target, &features, &core, &turn)
         } else {
             pulls.append(resync)
-            turn.send(to: target) {
-                SliceMessage.pull(slice: slice.number, stream: offer.stream, PullRequest(bytesMax: 0)).append(to: &$0)
-            }
+            Self.accept(offer, slice, target, &turn)
+        }
+    }
+
+    /// Has the primary start the stream, without asking for a part.
+    static func accept(_ offer: StreamOffer, _ slice: ShardSlice, _ target: Turn.Target, _ turn: inout Turn) {
+        turn.send(to: target) {
+            SliceMessage.pull(slice: slice.number, stream: offer.stream, PullRequest(bytesMax: 0)).append(to: &$0)
         }
     }
 
@@ -74,7 +79,6 @@ struct ResyncPuller {
 
     /// Frees the window of requests that will get no reply.
     mutating func expirePulls(_ core: borrowing ShardCore, now: Instant) {
-        guard !pulls.isIdle else { return }
         pulls.expire(after: core.configuration.pullMilliseconds, now: now) { resync in
             guard let peer = core.slice(resync.slice).state.source?.peer else { return true }
             return core.peers[peer]?.isReachable != true

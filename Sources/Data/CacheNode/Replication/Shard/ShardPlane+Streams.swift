@@ -92,7 +92,7 @@ extension ShardPlane {
         _ turn: inout Turn
     ) {
         if let index = slice.stream(stream, to: peer),
-            case .offered(let offered, _) = slice.state.streams.all[index].state
+            case .offered(let offered, _, _) = slice.state.streams.all[index].state
         {
             // The acknowledgement is still on its way, on another connection.
             slice.expectComparison(on: index)

@@ -96,10 +96,8 @@ package struct ShardPlane: ~Copyable {
                 finishTick(&turn)
                 return false
             }
-            let (limit, now) = (core.configuration.offerMilliseconds, turn.now.instant)
-            let overdue = pass.visitsAll ? nil : slice.state.streams.overdueOffer(after: limit, now: now)
             let change = slice.beginChange()
-            if let overdue { change.state.endStream(at: overdue) }
+            PrimarySide.repeatOffers(change, core, &turn)
             reconcile(change, &turn)
         }
         return true

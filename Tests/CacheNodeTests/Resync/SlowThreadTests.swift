@@ -1,0 +1,55 @@
+import CacheStore
+import ClusterCore
+import PeerProtocol
+import SliceTable
+import Testing
+
+@testable import CacheNode
+
+/// Replication with ticks and answers that come later than its timeouts.
+@Suite struct SlowThreadTests {
+    /// The primary of a slice has offered its replica a new stream, so the slice takes no writes.
+    private func afterReset(losesWrite: Bool = false) throws -> TestCluster {
+        let cluster = try TestCluster.pulling(.primaryReads)
+        if losesWrite { cluster.request(0, .set, Keys.all[0], "a") }
+        _ = cluster.take(to: 1)
+        let replica = cluster.nodes[1].number
+        cluster.change(0) { $0.interrupt(replica, &$1) }
+        // Without a confirmation, the replica stays in sync.
+        cluster.change(0) { shard, _ in shard.core.peers.removals.needsConfirmation = true }
+        try #require(cluster.request(0, .set, Keys.all[1], "b") == .elsewhere(.none))
+        return cluster
+    }
+
+    @Test(arguments: [false, true], [false, true])
+    func `a repeated offer starts one stream, whether the first answer is late or lost`(
+        losesWrite: Bool,
+        losesAnswer: Bool
+    ) throws {
+        let cluster = try afterReset(losesWrite: losesWrite)
+        let first = cluster.take(to: 1)
+        for message in first { try cluster.deliver(message) }
+        let answers = cluster.take(to: 0)
+        cluster.pass(1100)
+        cluster.advance(0)
+        #expect(cluster.network.map(\.bytes) == first.map(\.bytes))
+        if !losesAnswer { cluster.network += answers }
+        try cluster.run()
+        #expect(cluster.look(0) { $0.counters.refusals } == 0)
+        #expect(cluster.request(0, .set, Keys.all[1], "b") == .pending)
+    }
+
+    @Test func `a request for a part is repeated after twice as long each time`() {
+        var pulls = PullQueue()
+        pulls.append(PullQueue.Resync(slice: 1, stream: 1))
+        var times: [UInt64] = []
+        for time: UInt64 in 0..<200 {
+            let now = TestCluster.start.instant.advanced(byMilliseconds: time)
+            pulls.expire(after: 10, now: now) { _ in false }
+            guard let resync = pulls.takeNext(hasRoom: true) else { continue }
+            pulls.noteRequest(resync, bytes: 1, now: now)
+            times.append(time)
+        }
+        #expect(times == [0, 10, 30, 70, 150])
+    }
+}
