@@ -39,6 +39,23 @@ import Testing
         #expect(cluster.request(0, .set, Keys.all[1], "b") == .pending)
     }
 
+    @Test func `a replica that has resynced is added while all resync slots are in use`() throws {
+        var configuration = ReplicationConfiguration()
+        configuration.resyncsMax = 1
+        let cluster = TestCluster(2, configuration: configuration)
+        let (replica, other) = (cluster.nodes[1].number, Keys.slice ^ 1)
+        cluster.start([0])
+        cluster.offer([0, 1])
+        let offer = cluster.take(to: 1)
+        // The offer to an in-sync replica takes a slot without waiting for one. It gets no answer.
+        cluster.start([0, 1], [other])
+        _ = cluster.take(to: 1)
+        try #require(cluster.look(0) { $0.core.states.resyncTotal } == 2)
+        cluster.network = offer
+        try cluster.resync()
+        #expect(cluster.look(0) { $0.replicas(of: Keys.slice) } == [replica])
+    }
+
     @Test func `a request for a part is repeated after twice as long each time`() {
         var pulls = PullQueue()
         pulls.append(PullQueue.Resync(slice: 1, stream: 1))

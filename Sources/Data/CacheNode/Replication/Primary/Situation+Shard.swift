@@ -34,7 +34,9 @@ extension SliceKeeper.Situation {
         // In-sync replicas do not wait for a resync slot, because writes wait for them.
         for slot in inSync { classify(slot, core.peers[slot: slot], hasSlot: true) }
         for slot in owners where !inSync.contains(slot) && !core.peers[slot: slot].isStopping {
-            classify(slot, core.peers[slot: slot], hasSlot: mayResync)
+            // A replica whose resync is over has freed its slot, and needs none to be added.
+            let hasSlot = mayResync || slice.state.streams.all.contains { $0.replica == slot && !$0.isResyncing }
+            classify(slot, core.peers[slot: slot], hasSlot: hasSlot)
         }
         if slice.state.streams.hasOpenOffer { waiting = .time }
         // While replies wait for a read permit to expire, the replicas are not to blame.
