@@ -18,7 +18,7 @@ package enum ControlEvent: Sendable {
     case replaced(name: String, by: String)
     /// A member has been down for `cluster.forget-after`. Only the leader of the log reports it.
     case forgetsAbsent(name: String)
-    /// A replica on that member was late, so writes continue without it.
+    /// A replica on that member was late, so it is about to be removed.
     case late(name: String)
     /// This node was fenced, and rejoins with its items in a new generation.
     case lifeEnded

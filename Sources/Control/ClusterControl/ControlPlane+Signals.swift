@@ -12,7 +12,7 @@ extension ControlPlane {
         let now = call.now.instant
         switch signal {
         case .proposes(let proposal, let slice, _): cluster.note(proposal, of: slice, now: now)
-        case .awaits(let peer, let since): health.noteWait(for: peer, since: since, now: now)
+        case .awaits(let waits): health.noteWaits(waits, cluster, now: now)
         case .silent(let peer): health.suspect(peer, cluster, now: now)
         case .late(let peer):
             health.suspect(peer, cluster, now: now)

@@ -107,7 +107,10 @@ package final class EventLog: Sendable {
                 metadata: ["member": "\(name)"]
             )
         case .late(let name):
-            logger.info("replica on \(name) is lagging; writes continue without it", metadata: ["member": "\(name)"])
+            logger.info(
+                "replica on \(name) is lagging; writes wait until it catches up or is removed",
+                metadata: ["member": "\(name)"]
+            )
         case .lifeEnded: logger.warning("this node was fenced; rejoining in a new generation with its local data")
         case .separated:
             logger.warning(

@@ -39,6 +39,29 @@ import Testing
         #expect(cluster.request(0, .set, Keys.all[1], "b") == .pending)
     }
 
+    @Test func `a confirmation removes a replica although it has expired before the next tick`() throws {
+        let cluster = try afterReset()
+        let replica = cluster.nodes[1].number
+        cluster.pass(1100)
+        cluster.advance(0)
+        #expect(!cluster.recordProposals())
+        let end = cluster.now.instant.advanced(byMilliseconds: 200)
+        cluster.change(0) { shard, _ in shard.core.peers.removals.confirm(replica, until: end) }
+        cluster.pass(1100)
+        cluster.advance(0)
+        #expect(cluster.look(0) { $0.proposal(of: Keys.slice) }?.kind == .drop)
+    }
+
+    @Test func `a late replica is removed although its mark expires between two ticks`() throws {
+        let cluster = try TestCluster.pulling(.primaryReads)
+        cluster.advance(0)
+        cluster.request(0, .set, Keys.all[0], "a")
+        cluster.pass(1100)
+        cluster.advance(0)
+        #expect(cluster.recordProposals())
+        #expect(cluster.answers(0) == [.stored])
+    }
+
     @Test func `a replica that has resynced is added while all resync slots are in use`() throws {
         var configuration = ReplicationConfiguration()
         configuration.resyncsMax = 1

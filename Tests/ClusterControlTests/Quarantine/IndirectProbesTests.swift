@@ -8,11 +8,14 @@ import Testing
     /// When the removal of member 2 is first confirmed, if a wait for it begins at 0 and member 3 is asked.
     ///
     /// - Parameter reply: the delay of the echo of a probe that is sent at that time, and the silence that it reports.
-    private func confirmation(reply: (HealthProbe, UInt64) -> (delay: UInt64, silence: UInt16)) -> UInt64? {
+    private func confirmation(
+        tickMilliseconds: UInt64 = 1,
+        reply: (HealthProbe, UInt64) -> (delay: UInt64, silence: UInt16)
+    ) -> UInt64? {
         var probes = IndirectProbes()
         var echoes: [UInt64: HealthProbe] = [:]
         for now: UInt64 in 30..<3000 {
-            probes.noteWait(for: PeerNumber(2), since: .at(0), now: .at(now))
+            if (now - 30).isMultiple(of: tickMilliseconds) { probes.noteWaits([PeerNumber(2): .at(0)], now: .at(now)) }
             if let echo = echoes[now], probes.receive(echo, now: .at(now)) != nil { return now }
             let actions = probes.advance(to: .at(now)) { _ in (NodeID(high: 0, low: 2), [PeerNumber(3)]) }
             for case .send(var probe, _) in actions {
@@ -29,9 +32,22 @@ import Testing
         #expect((90...100).contains(time))
     }
 
-    @Test func `a replica that answers the helper is removed once this node's network has proved sound`() throws {
-        let time = try #require(confirmation { _, _ in (1, 0) })
+    @Test(arguments: [1, 1100] as [UInt64])
+    func `a replica that answers the helper is removed once this node's network has proved sound`(tick: UInt64) throws {
+        let time = try #require(confirmation(tickMilliseconds: tick) { _, _ in (1, 0) })
         #expect((630...640).contains(time))
+    }
+
+    @Test func `an inquiry ends with its wait`() {
+        var probes = IndirectProbes()
+        func isInquiring(at now: UInt64) -> Bool {
+            _ = probes.advance(to: .at(now)) { _ in (NodeID(high: 0, low: 2), []) }
+            return probes.nextDeadline != .distantFuture
+        }
+        probes.noteWaits([PeerNumber(2): .at(0)], now: .at(30))
+        #expect(isInquiring(at: 5000))
+        probes.noteWaits([:], now: .at(5000))
+        #expect(!isInquiring(at: 5010))
     }
 
     @Test func `a node that loses packets, or only large ones, removes no replica that answers`() {

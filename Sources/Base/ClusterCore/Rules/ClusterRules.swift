@@ -112,6 +112,8 @@ package struct ClusterRules: RuleSet {
     package var abandonsStuckLastCopies = true
     /// A primary removes a late replica only when third nodes confirm that the fault is not its own.
     package var sickPrimariesKeepReplicas = true
+    /// They are asked until they confirm that or the wait ends, however rarely the replication thread reports it.
+    package var inquiriesOutlastSlowTicks = true
     /// A quarantined node stays in the ring unless its items fit on the others.
     package var quarantineNeedsRoom = true
     /// Several sick nodes are compared with the healthy ones, and not with each other.

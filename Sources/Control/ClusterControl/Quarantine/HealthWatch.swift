@@ -63,9 +63,9 @@ struct HealthWatch: Sendable {
         board.noteLate(node, now: now)
     }
 
-    /// Writes have been waiting for a replica on that member.
-    mutating func noteWait(for peer: PeerNumber, since: Instant, now: Instant) {
-        removals.noteWait(for: peer, since: since, now: now)
+    /// Takes the members for whose replicas writes are waiting, and since when.
+    mutating func noteWaits(_ waits: [PeerNumber: Instant], _ cluster: borrowing ClusterState, now: Instant) {
+        removals.noteWaits(waits, rules: cluster.configuration.rules, now: now)
     }
 
     mutating func note(_ report: SicknessReport, from sender: NodeID, now: Instant) {

@@ -25,6 +25,9 @@ struct IndirectProbes: Sendable {
         var suspect: PeerNumber
         var waitsSince: Instant
         var reportedAt: Instant
+        /// The last report has named the suspect, and no confirmation has followed. The inquiry does not expire meanwhile,
+        /// because a slow replication thread reports rarely.
+        var isPending = false
         var helpers: [Helper] = []
         var nextRound: Instant
     }
@@ -32,7 +35,7 @@ struct IndirectProbes: Sendable {
     /// Sets these probes apart from those of the `Prober`.
     static let firstNumber: UInt64 = 1 << 63
     static let helpersMax = 2
-    /// How long a confirmation lasts, and an inquiry after the last report of a wait.
+    /// How long a confirmation lasts, and an inquiry that is not pending after the last report of its wait.
     static let validMilliseconds: UInt64 = 200
     /// A helper's probe of a working member takes far less than this.
     static let silenceMilliseconds: UInt64 = 60
@@ -48,7 +51,15 @@ struct IndirectProbes: Sendable {
 
     var nextDeadline: Instant { inquiries.lazy.map(\.nextRound).min() ?? .distantFuture }
 
-    mutating func noteWait(for suspect: PeerNumber, since: Instant, now: Instant) {
+    /// Takes all members for which writes wait, and since when.
+    mutating func noteWaits(_ waits: [PeerNumber: Instant], rules: ClusterRules = .all, now: Instant) {
+        for (suspect, since) in waits.sorted(by: { $0.key < $1.key }) { noteWait(for: suspect, since: since, now: now) }
+        for index in inquiries.indices where rules.inquiriesOutlastSlowTicks {
+            inquiries[index].isPending = waits[inquiries[index].suspect] != nil
+        }
+    }
+
+    private mutating func noteWait(for suspect: PeerNumber, since: Instant, now: Instant) {
         guard let index = inquiries.firstIndex(where: { $0.suspect == suspect }) else {
             return inquiries.append(Inquiry(suspect: suspect, waitsSince: since, reportedAt: now, nextRound: now))
         }
@@ -57,7 +68,7 @@ struct IndirectProbes: Sendable {
 
     /// - Parameter members: the id of a suspect, and the connected members that can be asked about it, the best first.
     mutating func advance(to now: Instant, members: (PeerNumber) -> (id: NodeID, helpers: [PeerNumber])) -> [Action] {
-        inquiries.removeAll { now.milliseconds(since: $0.reportedAt) >= Self.validMilliseconds }
+        inquiries.removeAll { !$0.isPending && now.milliseconds(since: $0.reportedAt) >= Self.validMilliseconds }
         var actions: [Action] = []
         for index in inquiries.indices where inquiries[index].nextRound <= now {
             var inquiry = inquiries[index]
@@ -100,6 +111,7 @@ struct IndirectProbes: Sendable {
             let isSound = helper.hasFullSizeEcho && now.milliseconds(since: provenSince) >= Self.proofMilliseconds
             guard isPrompt, isSound || echo.silentMilliseconds >= Self.silenceMilliseconds else { return nil }
             inquiries[index].nextRound = now.advanced(byMilliseconds: Self.intervalMilliseconds.confirmed)
+            inquiries[index].isPending = false
             return .confirm(inquiries[index].suspect, until: now.advanced(byMilliseconds: Self.validMilliseconds))
         }
         return nil

@@ -43,7 +43,7 @@ package enum ReplicationCommand: Sendable {
     case interrupt(PeerNumber)
     /// Whether a late replica is removed only after `mayRemoveReplicas`.
     case removalsNeedConfirmation(Bool)
-    /// That member is late by no fault of this node.
+    /// That member is late by no fault of this node. This holds for the waits that begin before `until`.
     case mayRemoveReplicas(on: PeerNumber, until: Instant)
     /// The usual round trips to the distant members, in milliseconds.
     case roundTrips([PeerNumber: UInt64])
@@ -129,8 +129,8 @@ package enum ReplicationSignal: Sendable {
     case proposes(ServingState.Proposal, slice: Int, logNumber: Int)
     /// A reply has waited too long for a replica on that member.
     case late(PeerNumber)
-    /// A slice waits for a replica on that member, and may soon need `mayRemoveReplicas`.
-    case awaits(PeerNumber, since: Instant)
+    /// All members for whose replicas slices wait, and since when. They may soon need `mayRemoveReplicas`.
+    case awaits([PeerNumber: Instant])
     /// That member owes a response, and has been silent for a while.
     case silent(PeerNumber)
     /// Something waits for the next renewal of the lease.

@@ -42,6 +42,8 @@ package struct ReplicationPlane: ~Copyable {
     private var latency = LatencyWatch()
     private var diskWatch = DiskWatch()
     private var summary = ShardSummary()
+    /// Whether the last `awaits` signal has named a member, so that the end of the wait has to be reported.
+    private var hasReportedWaits = false
     /// Nil without a disk tier, and after the checkpoint.
     private var diskWork: DiskWork?
     /// The shard that asks for parts first next time.
@@ -349,9 +351,8 @@ package struct ReplicationPlane: ~Copyable {
             shards.withEach { $0.noteLate(peer, now: now) }
             turn.signals.append(.late(peer))
         }
-        for (peer, since) in awaited.sorted(by: { $0.key < $1.key }) {
-            turn.signals.append(.awaits(peer, since: since))
-        }
+        if hasReportedWaits || !awaited.isEmpty { turn.signals.append(.awaits(awaited)) }
+        hasReportedWaits = !awaited.isEmpty
         if wantsLease { turn.signals.append(.wantsLease) }
         // Slices that change now will probably change again in a moment.
         let isMoving =

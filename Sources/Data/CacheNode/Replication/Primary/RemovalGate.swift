@@ -24,8 +24,10 @@ struct RemovalGate: Sendable {
 
     mutating func forget(_ peer: PeerNumber) { confirmedUntil[peer] = nil }
 
+    /// A confirmation covers the waits that begin before its end, however late this thread gets to them.
+    ///
     /// Nobody can be asked about a generation that this node does not know, and no stream to it can have failed.
-    func allowsRemoval(of peer: PeerNumber, now: Instant) -> Bool {
-        !needsConfirmation || peer == .none || confirmedUntil[peer].map { now < $0 } ?? false
+    func allowsRemoval(of peer: PeerNumber, awaitedSince since: Instant) -> Bool {
+        !needsConfirmation || peer == .none || confirmedUntil[peer].map { since < $0 } ?? false
     }
 }

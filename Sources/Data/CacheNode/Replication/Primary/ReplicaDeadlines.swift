@@ -4,7 +4,7 @@ import SliceTable
 /// Decides when a primary has waited too long for a replica.
 enum ReplicaDeadlines {
     /// Adds the replicas for which a reply has waited too long to `late`. Returns whether one was already marked as
-    /// late, in which case the slice continues without it now.
+    /// late or should have been, in which case the slice continues without it now.
     static func findLate(
         _ slice: ShardSlice,
         _ answer: PendingAnswer,
@@ -15,6 +15,9 @@ enum ReplicaDeadlines {
         let since = start(ofWaitSince: answer.since, slice, core.peers, context)
         let waited = context.now.instant.milliseconds(since: since)
         guard waited >= core.configuration.lateDeadlineMilliseconds, !slice.state.awaitsReaders else { return false }
+        // The mark expires between two ticks of a slow thread.
+        let hasOutlastedMark =
+            waited >= core.configuration.writeDeadlineMilliseconds + core.configuration.lateMilliseconds
         var isKnown = false
         for follower in slice.state.keeper.followers
         where follower.acknowledged.map({ $0 < answer.position }) ?? true
@@ -29,7 +32,7 @@ enum ReplicaDeadlines {
                 continue
             }
             late.insert(peer.number)
-            isKnown = isKnown || peer.isLate
+            isKnown = isKnown || peer.isLate || hasOutlastedMark
         }
         return isKnown
     }
@@ -73,7 +76,7 @@ enum ReplicaDeadlines {
             let peer = peers[slot: slot]
             guard hasWaited || peer.isLate, !slice.has(slot, upTo: slice.watermark.position) else { continue }
             peers.removals.noteWait(for: peer.number, since: since)
-            if !peers.removals.allowsRemoval(of: peer.number, now: now) { result.append(slot) }
+            if !peers.removals.allowsRemoval(of: peer.number, awaitedSince: since) { result.append(slot) }
         }
         return result
     }
