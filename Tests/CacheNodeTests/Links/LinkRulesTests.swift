@@ -51,6 +51,13 @@ import Testing
         )
     }
 
+    @Test func `each step of the handshake with a relay has its own timeout`() {
+        var rules = calling([2])
+        rules.relayAnswered(20, now: at(1100))
+        #expect(rules.overdue(at(1100)).isEmpty)
+        #expect(rules.overdue(at(1100 + LinkRules.relayedAttemptMilliseconds)) == [20])
+    }
+
     /// A thread of member 1 that has connected to the others. Each link id is 10 times the member's number.
     private func calling(_ numbers: [UInt32]) -> LinkRules {
         var rules = LinkRules(clusterName: "c")

@@ -29,7 +29,7 @@ package struct LinkRules: Sendable {
     /// The kernel alone would retry after one, three and seven seconds, and so reconnect long after a partition has
     /// healed.
     package static let attemptMilliseconds: UInt64 = 300
-    /// The same through a relay, which includes the handshake with it.
+    /// The same through a relay, and for each step of the handshake with it.
     static let relayedAttemptMilliseconds: UInt64 = 1000
     /// How long a connection stays open after gossip has removed its member. A node that left gracefully can still
     /// deliver its last responses, so that no write has an unknown outcome.
@@ -210,6 +210,13 @@ package struct LinkRules: Sendable {
         )
         outgoing[peer.number] = link
         nextDeadline = min(nextDeadline, until)
+    }
+
+    /// The handshake with a relay has made a step. A slow thread makes one in each iteration, and would otherwise never
+    /// finish in time.
+    package mutating func relayAnswered(_ link: UInt32, now: Instant) {
+        guard isUnanswered(link) else { return }
+        links[link]?.stage = .called(until: now.advanced(byMilliseconds: Self.relayedAttemptMilliseconds))
     }
 
     /// The member's host has accepted the connection.

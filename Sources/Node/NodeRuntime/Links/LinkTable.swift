@@ -106,6 +106,7 @@ final class Link: EventHandler {
             case .done: relayCall = nil
             case .failed: return table.close(self)
             case .waiting:
+                table.rules.relayAnswered(number, now: table.owner.loop.now.instant)
                 if let registration { table.owner.loop.change(registration, interest: .readable) }
                 return
             }
