@@ -57,11 +57,24 @@ import Testing
         report.diagnostics = NodeDiagnostics()
         report.diagnostics?.savedSliceWaitSeconds = 86_400
         report.diagnostics?.problems = [.openMissOverflow, .falseMisses, .droppedDeletes, .unsavedDeletes]
+        report.diagnostics?.blockedWrites = BlockedWrites(slices: 2731, replicaSlot: 2)
         var buffer = ByteBuffer()
         ControlMessage.report(report).append(to: &buffer)
         let (kind, body, _) = try #require(try Frame.next(in: buffer.bytes))
         #expect(try ControlMessage(kind, body) == .report(report))
         withExtendedLifetime(buffer) {}
+    }
+
+    @Test func `slices that cannot take writes are an outage that names their primaries and replicas`() {
+        let health = condition {
+            $0.blockedPrimaries = [
+                .init(name: "n2", slices: 30, replica: "n3"), .init(name: "n3", slices: 40, replica: "n2"),
+            ]
+            $0.failsRequests = true
+        }.health
+        #expect(health.level == .degraded && health.sentence == "70 slices cannot take writes")
+        #expect(health.reason == "n3 waits for its replica on n2, n2 waits for its replica on n3")
+        #expect(health.advice?.contains("n2 and n3") == true)
     }
 
     @Test func `an overflow of open misses is a warning with the node and the remedy`() throws {

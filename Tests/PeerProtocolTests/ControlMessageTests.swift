@@ -32,6 +32,14 @@ import Testing
         }
     }
 
+    @Test func `a report carries blocked writes without any other problem`() throws {
+        var report = NodeReport()
+        report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)
+        report.diagnostics = NodeDiagnostics()
+        report.diagnostics?.blockedWrites = BlockedWrites(slices: 2731, replicaSlot: 2)
+        #expect(try read(FrameSamples.encoded(ControlMessage.report(report))) == .report(report))
+    }
+
     @Test func `a report carries the relays of its sender`() throws {
         var report = NodeReport()
         report.settings = ClusterSettings(replicas: 2, partitionCode: 1, fenceDelayMilliseconds: 1500)

@@ -235,8 +235,12 @@ package struct NodeReport: Hashable, Sendable {
         buffer.appendInteger(hold.serial)
         buffer.appendInteger(hold.version)
         buffer.appendInteger(itemBytesMax)
-        diagnostics?.append(to: &buffer)
-        if let problems = diagnostics?.furtherProblems, problems != 0 { buffer.append(problems) }
+        guard let diagnostics else { return }
+        diagnostics.append(to: &buffer)
+        if diagnostics.furtherProblems != 0 || diagnostics.blockedWrites != nil {
+            buffer.append(diagnostics.furtherProblems)
+        }
+        diagnostics.blockedWrites?.append(to: &buffer)
     }
 
     func appendText(to buffer: inout ByteBuffer) {
@@ -279,6 +283,9 @@ package struct NodeReport: Hashable, Sendable {
             itemBytesMax = try fields.integer()
             if fields.remaining >= NodeDiagnostics.encodedBytes { diagnostics = try NodeDiagnostics(&fields) }
             if fields.remaining > 0 { diagnostics?.furtherProblems = try fields.integer() }
+            if fields.remaining >= BlockedWrites.encodedBytes {
+                diagnostics?.blockedWrites = try BlockedWrites(&fields)
+            }
         }
         blocked = try text.shortText()
         guard settings != nil, text.remaining > 0 else { return }

@@ -22,6 +22,27 @@ package struct RequestProblems: OptionSet, Hashable, Sendable {
     ]
 }
 
+/// The slices of a primary that cannot take writes, because they wait for a replica.
+package struct BlockedWrites: FieldCoded, Hashable, Sendable {
+    static let encodedBytes = 4
+
+    package var slices: UInt16
+    /// The slot in the log's table of the replica that most of them wait for.
+    package var replicaSlot: UInt16
+
+    package init(slices: UInt16, replicaSlot: UInt16) {
+        self.slices = slices
+        self.replicaSlot = replicaSlot
+    }
+
+    package init() { self.init(slices: 0, replicaSlot: 0) }
+
+    package mutating func code(_ field: inout FieldCoder) {
+        field(&slices)
+        field(&replicaSlot)
+    }
+}
+
 /// The part of a `NodeReport` that only `status` reads.
 package struct NodeDiagnostics: FieldCoded, Hashable, Sendable {
     package static let digestCount = 5
@@ -40,6 +61,8 @@ package struct NodeDiagnostics: FieldCoded, Hashable, Sendable {
     package var isShortOfDescriptors = false
     /// The sign of the cluster time's lead over its wall clock; 0 if they agree.
     package var clockLeadSign: Int8 = 0
+    /// Nil if all of its slices take writes. It follows `furtherProblems` in a `NodeReport`.
+    package var blockedWrites: BlockedWrites?
 
     package init() {}
 

@@ -52,6 +52,26 @@ import Testing
         #expect(cluster.look(0) { $0.proposal(of: Keys.slice) }?.kind == .drop)
     }
 
+    @Test(arguments: [false, true])
+    func `a slice counts as blocked once it has waited too long for a stream or a write`(hasStream: Bool) throws {
+        let cluster = try hasStream ? TestCluster.pulling(.primaryReads) : afterReset()
+        cluster.request(0, .set, Keys.all[0], "a")
+        func blocked() -> BlockedWrites? {
+            var waits = ReplicaWaits()
+            cluster.change(0) { shard, turn in
+                waits.add(shard.core, replying: shard.primary.replies.waiting, now: turn.now.instant)
+            }
+            return waits.blockedWrites
+        }
+        cluster.pass(2000)
+        #expect(blocked() == nil)
+        cluster.pass(1)
+        let slot = try #require(cluster.table.slot(of: cluster.nodes[1].nodeGeneration))
+        #expect(blocked() == BlockedWrites(slices: 1, replicaSlot: slot))
+        try cluster.run()
+        #expect(blocked() == nil)
+    }
+
     @Test func `a late replica is removed although its mark expires between two ticks`() throws {
         let cluster = try TestCluster.pulling(.primaryReads)
         cluster.advance(0)

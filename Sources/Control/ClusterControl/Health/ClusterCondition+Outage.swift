@@ -40,6 +40,7 @@ extension ClusterCondition {
         }
         if !hasLease { return withoutLease }
         if withoutPrimary > 0 { return withoutPrimaries }
+        if !blockedPrimaries.isEmpty { return withoutWrites }
         if failsRequests {
             return ClusterHealth(
                 level: .degraded,
@@ -200,6 +201,20 @@ extension ClusterCondition {
             reason:
                 "\(cause): requests for \(max(1, Readable.percent(withoutPrimary, of: Slice.count))) % of the keys are waiting",
             advice: remedy
+        )
+    }
+
+    private var withoutWrites: ClusterHealth {
+        let count = blockedPrimaries.reduce(0) { $0 + $1.slices }
+        let worst = blockedPrimaries.sorted { ($1.slices, $0.name) < ($0.slices, $1.name) }.prefix(3)
+        let waits = worst.map { "\($0.name) waits for its replica on \($0.replica)" }.joined(separator: ", ")
+        let names = Self.list(names: Array(Set(worst.flatMap { [$0.name, $0.replica] })))
+        return ClusterHealth(
+            level: .degraded,
+            sentence: "\(Readable.count(count)) slices cannot take writes",
+            reason: Self.joined(waits, trouble ?? slowMembers?.sentence, starvation, slowness),
+            advice: recall ?? slowMembers?.remedy ?? diskRemedy
+                ?? "check the CPU limit, swap and other load of \(names), and the network between them"
         )
     }
 

@@ -85,6 +85,13 @@ package struct ClusterCondition: Hashable, Sendable {
         var seconds: Int
     }
 
+    /// A primary with slices that cannot take writes, and the replica that most of them wait for.
+    struct BlockedPrimary: Hashable, Sendable {
+        var name: String
+        var slices: Int
+        var replica: String
+    }
+
     package var members: [Member]
     /// The distinct sets of live in-sync replicas of all slices, as indices into `members`.
     package var placements: [Set<Int>] = []
@@ -120,6 +127,7 @@ package struct ClusterCondition: Hashable, Sendable {
     /// New cluster-wide settings that all members have, and that have not taken effect everywhere yet.
     var settingsBeingAdopted: String?
     var awaitedSlices: AwaitedSlices?
+    var blockedPrimaries: [BlockedPrimary] = []
     /// This node's deployment has asked for a zone, whether or not it got one.
     package var isZoneExpected = false
     /// Whether the cluster's settings have any, even if they are suspended.

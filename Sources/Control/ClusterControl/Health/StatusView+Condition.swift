@@ -55,6 +55,7 @@ extension StatusView {
                 isThere[index] = true
                 condition.unsettled += Int(peer.report.primaries) - Int(min(peer.report.primaries, peer.report.settled))
                 if let slot = cluster.log.table.slot(of: peer.nodeGeneration) { places[slot] = condition.members.count }
+                if let blocked = blockedPrimary(index, record, cluster) { condition.blockedPrimaries.append(blocked) }
             } else {
                 // Gossip is about to report that the member has left.
                 if peer.report.drain?.state == .done { continue }
@@ -135,6 +136,25 @@ extension StatusView {
         return record.lifecycle == .joining
             || (cluster.peers[index].isControlConnected
                 && !cluster.log.table.hasEnded(cluster.peers[index].nodeGeneration))
+    }
+
+    /// Nil if all of the member's slices take writes, or if the log has ended the replica that they wait for.
+    private func blockedPrimary(
+        _ index: Int,
+        _ record: MemberRecord,
+        _ cluster: borrowing ClusterState
+    ) -> ClusterCondition.BlockedPrimary? {
+        guard let blocked = cluster.peers[index].report.diagnostics?.blockedWrites else { return nil }
+        let table = cluster.log.table
+        for (other, replica) in cluster.presentMembers
+        where table.slot(of: cluster.peers[other].nodeGeneration) == blocked.replicaSlot {
+            return ClusterCondition.BlockedPrimary(
+                name: record.name,
+                slices: Int(blocked.slices),
+                replica: replica.name
+            )
+        }
+        return nil
     }
 
     /// The time left to wait for a member that announced its stop; nil if it is not awaited.

@@ -52,6 +52,7 @@ struct NodeReporter: Sendable {
         report.itemBytesMax = UInt32(cluster.configuration.itemBytesMax)
         report.syncMilliseconds = UInt16(clamping: cluster.localLog.syncs.milliseconds(at: runningTime))
         report.diagnostics = diagnostics(cluster, now: cluster.clock.wall.instant)
+        report.diagnostics?.blockedWrites = summary.blockedWrites
         report.diskTier = cluster.peers.diskTier
         report.readsReplicas = cluster.configuration.replication.reads == .nearest
         if let drain {

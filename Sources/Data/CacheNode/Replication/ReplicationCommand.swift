@@ -114,6 +114,7 @@ package struct ShardSummary: Equatable, Sendable {
     /// How many `table` commands the summary includes.
     package var tables: UInt64 = 0
     package var census = ShardCensus()
+    package var blockedWrites: BlockedWrites?
     package var items = 0
     package var bytes = 0
     package var disk = DiskEvidence()

@@ -323,6 +323,7 @@ package struct ReplicationPlane: ~Copyable {
         var late: Set<PeerNumber> = []
         var awaited: [PeerNumber: Instant] = [:]
         var (wantsLease, isQuiet, doClientsWait, pace) = (false, true, false, ClusterPace())
+        var replicaWaits = ReplicaWaits()
         var fresh = ShardSummary()
         fresh.tables = tableCount
         fresh.hasLocalReads = shards.holders.advance(turn.context) && configuration.rules.generationsOutlastLeases
@@ -339,6 +340,7 @@ package struct ReplicationPlane: ~Copyable {
         shards.withEach { shard in
             wantsLease = shard.core.peers.takeWantsLease() || wantsLease
             awaited.merge(shard.core.peers.removals.takeWaits(), uniquingKeysWith: min)
+            replicaWaits.add(shard.core, replying: shard.primary.replies.waiting, now: now)
             isQuiet = isQuiet && shard.isQuiet
             doClientsWait = doClientsWait || shard.primary.replies.count > 0
             pace = ClusterPace(members: shard.core.peers.members.count + 1)
@@ -347,6 +349,7 @@ package struct ReplicationPlane: ~Copyable {
             fresh.items += statistics.items
             fresh.bytes += statistics.bytes
         }
+        fresh.blockedWrites = replicaWaits.blockedWrites
         for peer in late.sorted() {
             shards.withEach { $0.noteLate(peer, now: now) }
             turn.signals.append(.late(peer))
