@@ -113,6 +113,7 @@ package final class World {
     var samples: [[UInt8]] = []
     var isWorkloadRunning = false
     var areWritesStopped = false
+    var hasSlowThreads = false
     var visitCount = 0
     var burstItems: [BurstItem] = []
     /// The `store.reserve` of all machines.
@@ -158,6 +159,7 @@ package final class World {
         for process in processes {
             (process.threads, process.gateway) = ([], nil)
             process.clients = []
+            process.slowThread = nil
         }
     }
 
@@ -237,7 +239,8 @@ package final class World {
         trace = KeyHash.fold(trace ^ KeyHash.secretOfTrace, kind &+ KeyHash.mix(first ^ KeyHash.mix(second ^ time)))
     }
 
-    private func dispatch(_ kind: Event.Kind) {
+    func dispatch(_ kind: Event.Kind) {
+        if hasSlowThreads, holdForSlowThread(kind) { return }
         switch kind {
         case .datagram(let from, let index, let bytes, let isStreamed):
             guard let process = nodes[index].process, isRunning(process, kind) else { return }
@@ -378,7 +381,7 @@ package final class World {
 
     // MARK: - Turns
 
-    private func wake(_ process: Process, _ thread: SimulatedThread) {
+    func wake(_ process: Process, _ thread: SimulatedThread) {
         thread.wakeAt = nil
         switch thread.role {
         case .control:
@@ -460,6 +463,7 @@ package final class World {
 
     /// Carries out an iteration's effects, and schedules the next wake-up.
     func finishTurn(_ process: Process, _ thread: SimulatedThread) {
+        if process.isWaitingForCPU(thread.index) { return }
         if let gateway = process.gateway {
             if thread.index == 0 {
                 advance(gateway, process)

@@ -163,7 +163,9 @@ extension World {
         if network.isDegraded || network.isSplit { faults.noteFault(of: .everything) }
         for node in members {
             let isSick = network.sick[node.index] != nil
-            if isSick || node.syncMilliseconds > 0 { faults.noteFault(of: .node(node.index)) }
+            if isSick || node.syncMilliseconds > 0 || node.process?.slowThread != nil {
+                faults.noteFault(of: .node(node.index))
+            }
             if isSick { faults.noteFault(of: .machine(node.index)) }
         }
     }

@@ -464,7 +464,7 @@ extension World {
         monitor.stopped = []
         monitor.absent = Set(members.filter { $0.process == nil }.map(\.index))
         monitor.calmSince = time
-        monitor.isDisturbed = nodes.contains { $0.syncMilliseconds > 0 }
+        monitor.isDisturbed = hasSlowThreads || nodes.contains { $0.syncMilliseconds > 0 }
         let member = runningMembers[0]
         beginFaultPeriod(member.control.topology)
         let emptyIndices = (0..<Slice.count).map { member.control.cluster.emptyIndex(of: $0) }

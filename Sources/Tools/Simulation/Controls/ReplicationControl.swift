@@ -45,6 +45,8 @@ package enum Invariant: String, Sendable {
     case oneClusterOfGateways = "WRONG CLUSTER"
     /// All slices are served soon after a fault.
     case service = "NO SERVICE"
+    /// The cluster reaches its desired placement.
+    case convergence = "NOT SETTLED"
     case noLease = "UNEXPECTED LEASE"
     /// A running node keeps its id.
     case stableIdentity = "DISPLACED"
@@ -133,7 +135,7 @@ package struct ReplicationControl: Sendable {
 
     package static let all =
         replication + lateWrites + cacheAside + diskTier + nearCache + outages + sickNodes + brokenLinks + cluster
-        + votes + reservations + flushes + appends + localReads + reasons + apps
+        + votes + reservations + flushes + appends + localReads + reasons + apps + slowThreads
 
     private static let replication: [ReplicationControl] = [
         ReplicationControl(

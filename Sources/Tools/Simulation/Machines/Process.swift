@@ -171,6 +171,8 @@ final class Process {
     var workersTurn: Range<UInt64> = 0..<0
     var isAlive = true
     var isPaused = false
+    /// Nil while its replication thread runs as soon as it has work.
+    var slowThread: SlowThread?
     var wasToldToStop = false
     /// See `KeptMemory.hashes`.
     var checkpointHashes: Set<UInt64> = []

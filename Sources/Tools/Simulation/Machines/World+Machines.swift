@@ -47,6 +47,7 @@ extension World {
         // The clients write most keys every second.
         (replication.grantQuietMilliseconds, replication.grantsMax) = (10, 512)
         if let rate = options.load.sweepItemsPerSecond { replication.flushSweepItemsPerSecond = rate }
+        if let count = options.load.resyncSlots { replication.resyncsMax = count }
         if let count = options.load.outcomesMax { replication.requestsKnownMax = count }
         if let bytes = options.load.snapshotBytesMax {
             replication.snapshotBytesMax = bytes
@@ -266,7 +267,7 @@ extension World {
     }
 
     /// Marks a node's data as intact but possibly out of sync. If both sides may serve, their merge can lose some.
-    private func doubt(_ index: Int) {
+    func doubt(_ index: Int) {
         guard isSafe else { return hurt(index) }
         faults.noteFault(of: .node(index))
         if monitor.impaired.insert(index).inserted { monitor.doubted.insert(index) }
@@ -388,6 +389,7 @@ extension World {
         network.duplicateThousandths = Network.usualDuplicateThousandths
         network.unblockAll()
         network.sick.heal(at: time)
+        healSlowThreads()
         network.clientLossThousandths = 0
         network.lossThousandths = 5
         network.linkLossThousandths = 0

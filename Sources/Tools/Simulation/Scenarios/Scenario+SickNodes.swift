@@ -14,6 +14,10 @@ extension Scenario {
     /// Steps that make two nodes of five sick, and expect both quarantines.
     static let twoStutter = "sicken n4 stutter; run 100; sicken n5 stutter; awaitQuarantine 6500 n4 n5"
 
+    /// Writes resume within ten seconds, and all replicas return while the threads are still slow.
+    static let slowThreadsAndReset =
+        "nodes=3 resyncSlots=32; slowThread 1100 n2 n3; reset n2 n3; run 2500; awaitWrites 7500; settle 90000; heal"
+
     private static func sick(_ name: String, nodes: Int, options: String = "", _ steps: String) -> Scenario {
         do throws(ScheduleError) {
             var scenario = try Schedule("nodes=\(nodes) \(sickCluster) \(options); \(steps)").scenario
@@ -39,5 +43,6 @@ extension Scenario {
         ),
         sick("two nodes stutter", nodes: 5, options: "replicas=2", twoStutter + "; run 1500; expectLatency 1500 100"),
         sick("a quarantined node is drained", nodes: 4, "sicken n4 stutter; awaitQuarantine 10000 n4; drainSick n4 n1"),
+        scripted("a reset between slow replication threads", slowThreadsAndReset),
     ]
 }

@@ -133,6 +133,10 @@ package struct Scenario: Sendable {
         case setSeeds([Int])
         /// Syncs take so many milliseconds on these machines; 0: the usual time.
         case slowDisk(UInt64, [Int])
+        /// Until the next `heal`, the replication threads of these machines run once in so many milliseconds.
+        case slowThread(UInt64, [Int])
+        /// Within so many milliseconds every slice takes writes.
+        case awaitWrites(UInt64)
         /// The wall clock jumps to so many milliseconds ahead; 0 corrects it.
         case setClock(Int, Int64)
         /// Both clocks run faster by so many thousandths.
@@ -510,6 +514,9 @@ extension Scenario {
         case .setSeeds(let indices): world.seeds = indices
         case .slowDisk(let milliseconds, let indices):
             for index in indices { world.slowDisk(index, milliseconds: milliseconds) }
+        case .slowThread(let milliseconds, let indices):
+            for index in indices { world.slowThread(index, milliseconds: milliseconds) }
+        case .awaitWrites(let limit): world.awaitWrites(within: limit)
         case .setClock(let index, let error): world.setClock(index, errorMilliseconds: error)
         case .slewClock(let index, let thousandths): world.slewClock(index, thousandths: thousandths)
         case .freeze(let index): world.freeze(index)

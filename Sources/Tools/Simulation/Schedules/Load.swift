@@ -47,6 +47,8 @@ package struct Load: Hashable, Sendable {
     package var writeTimeoutMilliseconds: UInt64?
     /// How many outcomes of writes a shard remembers; with few, some are forgotten during a retry. Nil: the default.
     package var outcomesMax: Int?
+    /// How many slices a shard resyncs at a time. Nil: the default.
+    package var resyncSlots: Int?
     /// How many items a node examines per second after a flush by prefix. Nil: the default.
     package var sweepItemsPerSecond: UInt64?
     /// Clients belong to a tenant, and another one has keys of the same names.

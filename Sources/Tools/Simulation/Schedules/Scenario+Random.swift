@@ -163,6 +163,12 @@ extension Scenario {
         if !isPlain { LocalReadDraw.apply(to: &scenario, seed: seed) }
         if !isPlain { ForgettingDraw.apply(to: &scenario, seed: seed, members: machineFaults.members) }
         if !isPlain { AppStep.draw(into: &scenario, seed: seed) }
+        if !isPlain {
+            let members = machineFaults.members
+            SlowThreadDraw.apply(to: &scenario, seed: seed, members: members) {
+                overlaps.add(to: &$0, members: members, &machineFaults)
+            }
+        }
         if !isPlain { FlushDraw.addClients(to: &scenario, seed: seed) }
         return scenario
     }

@@ -14,7 +14,7 @@ package struct Schedule: Sendable {
         case nodes, replicas, witness, workers, seeds, orderedIDs, program, finalizeDelay, zones, gateways, clients
         case keys, collisions, varied, readers, values, largeOneIn, memory, lightNodes, tombstones, snapshots
         case pipeline, keyPipelines, fillDelay, roomWait, forgetAfter, drawn, skew
-        case sessions, afterOutage
+        case sessions, afterOutage, resyncSlots
         case buffers, bandwidth, turns, lag, pauses, timeout, writeTimeout, outcomes, tenants, diesWithPower, aside
         case asideHoldOff, asidePatterns
         case sweep, localReads, nodeLocalReads, clock
@@ -98,6 +98,7 @@ package struct Schedule: Sendable {
         if let timeout = load.timeoutMilliseconds { options.append("timeout=\(timeout)") }
         if let timeout = load.writeTimeoutMilliseconds { options.append("writeTimeout=\(timeout)") }
         if let rate = load.sweepItemsPerSecond { options.append("sweep=\(rate)") }
+        if let count = load.resyncSlots { options.append("resyncSlots=\(count)") }
         if let count = load.outcomesMax { options.append("outcomes=\(count)") }
         if load.hasTenants { options.append("tenants=true") }
         if load.hasCompression { options.append("compression=true") }
@@ -220,6 +221,7 @@ package struct Schedule: Sendable {
         case .timeout: scenario.load.timeoutMilliseconds = try milliseconds(Load.timeoutMillisecondsRange)
         case .writeTimeout: scenario.load.writeTimeoutMilliseconds = UInt64(try count(20...5000))
         case .sweep: scenario.load.sweepItemsPerSecond = UInt64(try count(1...1_000_000_000))
+        case .resyncSlots: scenario.load.resyncSlots = try count(1...1024)
         case .outcomes: scenario.load.outcomesMax = try count(1...1_000_000)
         case .tenants: scenario.load.hasTenants = try flag()
         case .compression: scenario.load.hasCompression = try flag()

@@ -18,6 +18,7 @@ extension Scenario.Step {
         case flushPrefix, clientFlush, awaitSweep
         case awaitVoters, keepVoters, awaitRing, awaitMembers
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
+        case slowThread, awaitWrites
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
         case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
@@ -126,6 +127,8 @@ extension Scenario.Step {
         case .compareReadItems(let node): "compareReadItems \(name(node))"
         case .compareFrequencies: "compareFrequencies"
         case .slowDisk(let milliseconds, let nodes): "slowDisk \(milliseconds) \(names(nodes))"
+        case .slowThread(let milliseconds, let nodes): "slowThread \(milliseconds) \(names(nodes))"
+        case .awaitWrites(let limit): "awaitWrites \(limit)"
         case .setClock(let node, let error): "setClock \(name(node)) \(error)"
         case .slewClock(let node, let thousandths): "slewClock \(name(node)) \(thousandths)"
         case .install(let node, let program): "install \(name(node)) \(program)"
@@ -261,6 +264,8 @@ extension Scenario.Step {
         case .compareReplicas: self = .compareReplicas
         case .compareReadItems: self = .compareReadItems(try words.node())
         case .compareFrequencies: self = .compareFrequencies
+        case .slowThread: self = .slowThread(UInt64(try words.number("a time", in: 1...600_000)), try words.nodes())
+        case .awaitWrites: self = .awaitWrites(try words.number("a time"))
         case .slowDisk: self = .slowDisk(try words.number("a time"), try words.nodes())
         case .setClock:
             let limit = MachineClock.errorMillisecondsMax
@@ -334,7 +339,8 @@ extension Scenario.Step {
             nodes
         case .limitSavedStore(let node, _), .sicken(let node, _), .awaitReady(let node, _), .retire(let node): [node]
         case .drainSick(let node, let asked): [node, asked]
-        case .awaitQuarantine(_, let nodes): nodes
+        case .awaitQuarantine(_, let nodes), .slowThread(_, let nodes): nodes
+        case .awaitWrites: []
         case .expectLatency, .storeBatch, .deleteBatch, .checkBatch, .fill: []
         case .cut(let left, let right), .reset(let left, let right), .forget(let left, let right),
             .copyDisk(let left, let right), .swapAddresses(let left, let right):
@@ -394,7 +400,7 @@ extension Scenario.Step {
             .setPartition, .setFenceDelay, .expectNoLease, .watchResync, .awaitVersion, .awaitReplicas,
             .awaitQuarantine, .drainSick, .expectLatency:
             .auxiliary
-        case .awaitVoters, .keepVoters, .awaitRing, .awaitMembers: .none
+        case .awaitVoters, .keepVoters, .awaitRing, .awaitMembers, .awaitWrites: .none
         case .reserve, .flood, .checkReservations: .none
         case .app: .none
         case .flushPrefix, .clientFlush, .awaitSweep: .none
@@ -402,7 +408,7 @@ extension Scenario.Step {
         case .crash, .powerLoss, .loseZone, .pause, .freeze, .partition, .cut, .reset, .retire, .restartGateways,
             .pauseGateways, .delayFeeds, .addCluster, .swapAddresses, .wipe, .restore, .clone, .cloneApart,
             .replaceMachine, .slowDisk, .setClock, .slewClock, .breakDisk, .restoreDisk, .copyDisk, .sicken,
-            .cutGateways, .slewGateways:
+            .cutGateways, .slewGateways, .slowThread:
             .fault
         case .loss, .lossOfAll, .clientLoss, .slow, .late, .form, .allowSecondCluster, .bearLoad, .diskRace, .nearRace,
             .linkRace,

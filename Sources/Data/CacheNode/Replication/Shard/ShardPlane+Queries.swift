@@ -23,6 +23,11 @@ extension ShardPlane {
     /// Whether this node serves the slice, given a lease.
     package func serves(_ slice: Int) -> Bool { core.serves(slice) }
 
+    /// How many slices take writes here, given a lease.
+    package var writableSliceCount: Int {
+        slices.count { [.alone, .replicated].contains(core.states.level(core.local($0))) }
+    }
+
     /// Visits every slice that this node serves, with its epoch.
     package func servedSlices(_ visit: (Int, UInt32) -> Void) {
         for slice in slices where core.serves(slice) { visit(slice, core.states.epoch(core.local(slice))) }

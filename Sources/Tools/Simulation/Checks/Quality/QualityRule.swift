@@ -89,7 +89,7 @@ extension World {
             case .down where nodes[index].process == nil && record.since(index) <= monitor.calmSince: break
             case .down where nodes[index].process == nil && !monitor.crashed.contains(index):
                 quality.noteAbsence(of: index, at: time)
-            case .down, .sick, .badDisk: noteFailure(ofMachine: index)
+            case .down, .sick, .badDisk, .slowThread: noteFailure(ofMachine: index)
             }
         }
         for node in members where node.disk?.contents.isDamaged == true { noteFailure(ofMachine: node.index) }

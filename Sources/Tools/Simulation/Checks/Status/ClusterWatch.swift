@@ -137,7 +137,7 @@ final class ClusterWatch {
             return FaultRecord.Machine(fault: isNetworkBad ? .badNetwork : fault(of: process), process: process.number)
         }
         guard world.network.isSplit else { return machines }
-        let running = machines.indices.filter { machines[$0].fault == nil || machines[$0].fault == .badDisk }
+        let running = machines.indices.filter { [nil, .badDisk, .slowThread].contains(machines[$0].fault) }
         for (index, fault) in FaultRecord.blame(among: running, isBlocked: world.network.isBlocked) {
             machines[index].fault = fault
         }
@@ -148,6 +148,7 @@ final class ClusterWatch {
         let node = process.node
         if let sickness = world.network.sick[node.index] { return .sick(sickness) }
         if process.isPaused { return .down }
+        if process.slowThread != nil { return .slowThread }
         let isSyncSlow = node.syncMilliseconds > 0 || process.lastSyncEnd > world.time + 100_000_000
         let isTierBad = node.disk.map { $0.hasTrouble(since: world.time) || $0.has(.slowWrites, at: world.time) }
         return isSyncSlow || isTierBad == true ? .badDisk : nil

@@ -8,6 +8,7 @@ struct FaultRecord {
         case brokenLinks([Int])
         /// The disk of its log or of its tier is slow or fails.
         case badDisk
+        case slowThread
         /// The whole network loses or delays packets.
         case badNetwork
 
@@ -17,6 +18,7 @@ struct FaultRecord {
             case .sick(let sickness): "has had \(sickness)"
             case .brokenLinks: "has had a broken link"
             case .badDisk: "has had a bad disk"
+            case .slowThread: "has had a slow replication thread"
             case .badNetwork: "has had a bad network"
             }
         }

@@ -83,8 +83,8 @@ struct TruthCheck {
         switch fault {
         case .down: 3_000_000_000
         case .sick, .brokenLinks: 8_000_000_000
-        // A disk shows its fault only when it is used, and a bad network is no node's fault.
-        case .badDisk, .badNetwork: nil
+        // A disk or a thread shows its fault only when it is used, and a bad network is no node's fault.
+        case .badDisk, .slowThread, .badNetwork: nil
         }
     }
 
