@@ -33,4 +33,22 @@ import Testing
         buffer.replace(&ended, with: nil)
         #expect(hold(2, &buffer, &second) == true, "the stream that ended has freed its room")
     }
+
+    /// With a search for each entry, this takes 40 billion comparisons.
+    @Test func `the time for an entry does not depend on how many are held`() {
+        let count = 200_000
+        var buffer = ReorderBuffer(countMax: count, bytesMax: .max)
+        var source = InStream(peer: PeerNumber(1), id: 7)
+        let began = ContinuousClock.now
+        for sequence in (1...UInt64(count)).reversed() {
+            let body = [UInt8(truncatingIfNeeded: sequence)]
+            _ = body.withUnsafeBytes { buffer.hold(sequence, body: $0, in: &source) }
+        }
+        while buffer.takeNext(of: 7, from: &source) == [UInt8(truncatingIfNeeded: source.applied + 1)] {
+            source.noteApplied(source.applied + 1)
+        }
+        let elapsed: Duration = ContinuousClock.now - began
+        #expect(source.applied == UInt64(count))
+        #expect(elapsed < Duration.seconds(10))
+    }
 }
