@@ -37,6 +37,55 @@ import Testing
         #expect(told == [70])
     }
 
+    /// The holders of the links with those numbers, which have leases.
+    private func holders(_ numbers: [UInt32]) throws -> HolderSet {
+        var all: HolderSet?
+        for number in numbers {
+            let link = HolderLink(worker: 0, number: number)
+            let holder = try #require(book.grantee(on: link, now: turn.now.instant))
+            all = all?.union(holder) ?? holder
+        }
+        return try #require(all)
+    }
+
+    @Test(arguments: [2, 4, 5])
+    func `a key with up to four of a thousand holders is revoked only at those`(count: Int) throws {
+        for number in 1...1000 as ClosedRange<UInt32> { _ = lease(number) }
+        let numbers: [UInt32] = Array([900, 70, 1000, 1, 333].prefix(count))
+        let set = try holders(numbers + numbers)
+        _ = book.revoke(7, tenant: 0, at: set, &turn)
+        let told = (1...1000 as ClosedRange<UInt32>).filter { lease($0)?.revoked == [7] }
+        let bits: [UInt32] = numbers.map { $0 % 64 }
+        let sharers: [UInt32] = (1...1000 as ClosedRange<UInt32>).filter { bits.contains($0 % 64) }
+        let expected: [UInt32] = count <= 4 ? numbers.sorted() : sharers
+        #expect(told == expected)
+    }
+
+    /// With a pass over the holders for each confirmation, the ascending order takes 500 million steps.
+    @Test(arguments: [false, true])
+    func `a write is woken by the last of many confirmations, which take little time`(isReversed: Bool) throws {
+        let numbers: [UInt32] = Array(1...32_000)
+        for number in numbers { _ = lease(number) }
+        let (set, now) = (try holders(numbers), turn.now.instant)
+        let revocation = book.revoke(7, tenant: 0, at: set, &turn)
+        let isPending = book.isPending(revocation, waiter: (hash: 7, worker: 0), now: now)
+        #expect(isPending)
+        turn.removeAll()
+        let began = ContinuousClock.now
+        var earlyNotices = 0
+        for number in isReversed ? Array(numbers.reversed()) : numbers {
+            earlyNotices = turn.completions.count
+            var request = LeaseRequest()
+            request.link = number
+            request.confirmed = 1
+            _ = book.serve(request, on: HolderLink(worker: 0, number: number), tenants: nil, &turn)
+        }
+        let elapsed: Duration = ContinuousClock.now - began
+        let notices = turn.completions.count
+        #expect(earlyNotices == 0 && notices == 1)
+        #expect(elapsed < Duration.seconds(3))
+    }
+
     @Test func `a write waits for the holder that shares a bit with its sender`() throws {
         for number in 1...65 as ClosedRange<UInt32> { _ = lease(number) }
         let now = turn.now.instant

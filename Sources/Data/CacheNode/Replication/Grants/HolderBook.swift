@@ -100,6 +100,9 @@ package final class HolderBook: @unchecked Sendable {
         let revocation: Revocation
         /// The index of the holder that has sent the write, which does not wait for it.
         let writer: Int?
+        /// The lowest holder that delayed it at the last check. The next check begins there, so that all confirmations
+        /// together pass over the holders once.
+        var awaited: Int
     }
 
     private enum State {
@@ -291,23 +294,31 @@ package final class HolderBook: @unchecked Sendable {
     ) -> Bool {
         guard now < revocation.until else { return false }
         return locked {
-            guard isDelayed(revocation, besides: writer, now) else { return false }
+            guard let awaited = firstHolder(delaying: revocation, besides: writer, now) else { return false }
             guard let (hash, worker) = waiter else { return true }
             let isKnown = waiters.contains {
                 $0.hash == hash && $0.worker == worker && $0.writer == writer && now < $0.revocation.until
             }
             if !isKnown {
-                waiters.append(WaitingWorker(hash: hash, worker: worker, revocation: revocation, writer: writer))
+                waiters.append(
+                    WaitingWorker(hash: hash, worker: worker, revocation: revocation, writer: writer, awaited: awaited)
+                )
             }
             return true
         }
     }
 
-    private func isDelayed(_ revocation: Revocation, besides writer: Int?, _ now: Instant) -> Bool {
-        !rules.confirmationsEndWaits
-            || revocation.holders.indices(below: holders.count).contains {
-                $0 != writer && holders[$0]?.delays(revocation.serial, now) == true
-            }
+    /// The index of the first holder from `start` on that may still use the key.
+    private func firstHolder(
+        delaying revocation: Revocation,
+        from start: Int = 0,
+        besides writer: Int?,
+        _ now: Instant
+    ) -> Int? {
+        guard rules.confirmationsEndWaits else { return start }
+        return revocation.holders.indices(from: start, below: holders.count).first(where: { index in
+            index != writer && holders[index]?.delays(revocation.serial, now) == true
+        })
     }
 
     private func confirm(_ confirmed: UInt64, by index: Int, _ turn: inout Turn) {
@@ -320,15 +331,25 @@ package final class HolderBook: @unchecked Sendable {
         let isComplete = confirmed >= owed.upperBound
         holders[index]?.owed = isComplete ? nil : (confirmed + 1)...owed.upperBound
         if holders[index]?.awaitedSince != nil { holders[index]?.awaitedSince = isComplete ? nil : now }
-        var remaining = exchange(&waiters, with: [])
-        remaining.removeAll { waiter in
-            guard now < waiter.revocation.until else { return true }
-            guard waiter.revocation.holders.contains(index), !isDelayed(waiter.revocation, besides: waiter.writer, now)
-            else { return false }
-            HolderNotice.confirmed(hash: waiter.hash).post(to: waiter.worker, &turn)
-            return true
+        var keptCount = 0
+        for position in waiters.indices {
+            var waiter = waiters[position]
+            guard now < waiter.revocation.until else { continue }
+            if waiter.revocation.holders.contains(index) {
+                // A holder that was passed over without a lease may have a new one.
+                let awaited =
+                    firstHolder(delaying: waiter.revocation, from: waiter.awaited, besides: waiter.writer, now)
+                    ?? firstHolder(delaying: waiter.revocation, besides: waiter.writer, now)
+                guard let awaited else {
+                    HolderNotice.confirmed(hash: waiter.hash).post(to: waiter.worker, &turn)
+                    continue
+                }
+                waiter.awaited = awaited
+            }
+            waiters[keptCount] = waiter
+            keptCount += 1
         }
-        waiters = remaining
+        waiters.removeLast(waiters.count - keptCount)
     }
 
     // MARK: - Slow holders
