@@ -38,8 +38,6 @@ package struct ReplicationConfiguration: Hashable, Sendable {
     package var pullMilliseconds: UInt64 = 5000
     /// Writes and evictions that a node's primaries remember for replicas that return. Each takes 24 bytes.
     package var changedKeysMax = 1 << 18
-    /// Writes that they remember to judge abandoned ones; a power of two. Each takes 16 bytes.
-    package var recentWritesMax = 1 << 17
     /// Bytes of one batch of a snapshot.
     package var snapshotBytesMax = 256 * 1024
     /// Entries that a replica holds back, in one shard, because an earlier one is still under way.

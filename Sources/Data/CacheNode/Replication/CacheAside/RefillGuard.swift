@@ -27,8 +27,8 @@ struct RefillGuard: ~Copyable {
         var tenant: UInt32 { StoredKey.tenant(of: bytes) }
     }
 
-    /// A node's table of invalidations takes a 64th of its memory, at most this. That is 9 s of 50,000 a second.
-    private static let invalidationBytesMax = 4 << 20
+    /// The usual size of a node's invalidations, which is 9 s of 50,000 a second; see `HistorySize`.
+    static let invalidationBytes = 4 << 20
     /// A node's notes take a 256th of its memory, at most this.
     private static let noteBytesMax = 1 << 20
 
@@ -48,7 +48,7 @@ struct RefillGuard: ~Copyable {
         let shardCount = Slice.count / slices
         invalidations = Invalidations(
             slices: slices,
-            bytesMax: min(Self.invalidationBytesMax, memoryBytes / 64) / shardCount
+            bytesMax: HistorySize.bytes(usualBytes: Self.invalidationBytes, slices: slices, memoryBytes: memoryBytes)
         )
         let noteBytes = min(Self.noteBytesMax, memoryBytes / 256) / shardCount
         notes = RefillNotes(countMax: noteBytes / RefillNotes.noteBytes, rules: rules)

@@ -21,6 +21,8 @@ struct RecentWrites: ~Copyable {
     }
 
     static let entryBytes = MemoryLayout<Entry>.stride
+    /// See `HistorySize`.
+    static let usualBytes = 2 << 20
     /// How many of a slice's entries are searched or passed on. The ones before them count as unknown.
     static let searchedMax = 1024
     /// How far back the entries reach that are passed on. No request waits longer.

@@ -41,12 +41,12 @@ struct ShardFeatures: ~Copyable {
     private var grants: ShardGrants
 
     init(slices: Range<Int>, nodeMemoryBytes: Int, _ configuration: ReplicationConfiguration, holders: HolderBook) {
-        // The list of recent writes takes at most a 64th as much memory as the items.
-        let writesMax = nodeMemoryBytes / (Slice.count / slices.count) / 64 / RecentWrites.entryBytes
-        recentWrites = RecentWrites(
+        let writeBytes = HistorySize.bytes(
+            usualBytes: RecentWrites.usualBytes,
             slices: slices.count,
-            countMax: min(configuration.recentWritesMax * slices.count / Slice.count, writesMax)
+            memoryBytes: nodeMemoryBytes
         )
+        recentWrites = RecentWrites(slices: slices.count, countMax: writeBytes / RecentWrites.entryBytes)
         hints = AccessReports(slices: slices)
         grants = ShardGrants(slices: slices.count, configuration, book: holders)
     }
