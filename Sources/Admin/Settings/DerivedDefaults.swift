@@ -27,6 +27,10 @@ struct DerivedDefaults {
         }
         if origins["store.near-memory"] == nil, !settings.hasRoomForNearCaches { settings.nearMemoryBytes = 0 }
         fitMemoryOption()
+        // Further workers would wait for each other's shards, and need more memory than the store has.
+        if origins["workers"] == nil, settings.workers > settings.defaultWorkersMax {
+            (settings.workers, origins["workers"]) = (settings.defaultWorkersMax, .derived(from: "store.memory"))
+        }
     }
 
     /// A reboot should neither lose the items on disk nor start to copy them. A witness follows too, so that its

@@ -317,6 +317,9 @@ package struct NodeSettings: Hashable, Sendable {
     /// largest items.
     package var shardCount: Int { min(Self.shardsPerWorker * workers, shardCountMax) }
 
+    /// The most workers by default: one for four shards. A small store gets one for each shard, up to memcached's four.
+    var defaultWorkersMax: Int { max(shardCountMax / Self.shardsPerWorker, min(shardCountMax, 4)) }
+
     /// The most shards that leave each one large enough.
     package var shardCountMax: Int { max(1, memoryBytes / max(Self.shardBytesMin, 2 * itemBytesMax)) }
 }

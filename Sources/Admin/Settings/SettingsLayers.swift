@@ -7,7 +7,7 @@ package enum SettingOrigin: Hashable, Sendable, CustomStringConvertible {
     case file(String)
     case environment(String)
     case flag(String)
-    /// A default that follows from one of memcached's options, or from `disk.path`.
+    /// A default that follows from one of memcached's options, or from another setting.
     case derived(from: String)
 
     package static let disk = SettingOrigin.derived(from: "disk.path")
@@ -266,7 +266,7 @@ package struct ResolvedSettings: Sendable {
         return try layers.resolve()
     }
 
-    /// The settings whose defaults follow from memcached's options, with their values and origins.
+    /// The settings whose defaults follow from memcached's options or from the memory, with their values and origins.
     package var derived: [(key: String, value: String, origin: String)] {
         values(in: settings).filter { if case .derived = origins[$0.key] { origins[$0.key] != .disk } else { false } }
     }

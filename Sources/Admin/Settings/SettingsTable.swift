@@ -52,7 +52,10 @@ package enum SettingsTable {
             roles: [.node, .gateway],
             help: "number of worker threads, 1 to 256",
             gatewayHelp: "number of worker threads, each with a connection to every node (default: 1)",
-            computedDefault: "the number of processors, within the CPU affinity and the cgroup's quota"
+            computedDefault: """
+                the number of processors, within the CPU affinity and the cgroup's quota; at most one per 64 MiB of memory, \
+                or below 256 MiB one per 16 MiB, up to 4
+                """
         ),
         Setting(
             "zone",
