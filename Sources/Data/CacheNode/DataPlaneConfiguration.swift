@@ -20,6 +20,8 @@ package struct DataPlaneConfiguration: Sendable {
     /// Requests of one worker that wait for other nodes; beyond it sessions stop reading.
     package var requestsMax = 65_536
     package var buffers = BufferLimits()
+    /// Whether the node has other workers, which wait while this one holds a shard's lock.
+    package var sharesShards = false
     package var listings = ListingScope.cluster
     /// Where a gateway reads. Nil on a node, whose shards have that setting.
     package var gatewayReads: ReadPlace?

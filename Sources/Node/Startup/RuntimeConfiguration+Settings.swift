@@ -45,6 +45,7 @@ extension RuntimeConfiguration {
         var dataPlane = DataPlaneConfiguration()
         dataPlane.itemBytesMax = settings.itemBytesMax
         dataPlane.buffers = control.replication.buffers
+        dataPlane.sharesShards = settings.workers > 1
         dataPlane.hasCertificates = settings.hasTLSListener
         for listener in settings.tenantListeners {
             dataPlane.listenerTenants[StoredKey.number(ofTenant: listener.tenant)] = listener.tenant

@@ -112,4 +112,19 @@ import Testing
         #expect(sink.calls == 0)
         #expect(rest.prefix(11) == "VALUE small")
     }
+
+    @Test(arguments: [false, true])
+    func `a very large value is not sent under a lock that other workers need`(sharesShards: Bool) {
+        var configuration = DataPlaneConfiguration()
+        configuration.sharesShards = sharesShards
+        let (sink, client) = (Sink(room: .max), TestClient(TestWorker(configuration: configuration)))
+        client.worker.plane.valueSender = sink
+        let value = String(repeating: "v", count: 200_000)
+        #expect(client.ask("set large 0 0 200000\r\n\(value)\r\n") == "STORED\r\n")
+        let rest = client.ask("get large\r\n")
+        #expect(sink.calls == (sharesShards ? 0 : 1))
+        let isWhole =
+            String(decoding: sink.taken, as: UTF8.self) + rest == "VALUE large 0 200000\r\n\(value)\r\nEND\r\n"
+        #expect(isWhole)
+    }
 }

@@ -48,6 +48,8 @@ struct Responder: ~Copyable, RouterDelegate {
 
     /// Values of at least this size are sent directly from the store. Smaller ones are copied and sent in batches.
     static let sentBytesMin = 16 * 1024
+    /// Beyond this size a value is copied out of a shard that other workers use. Sending holds the lock four times as long.
+    private static let sharedSentBytesMax = 128 * 1024
 
     private let inPlace = InPlace()
     var scheduler: SessionScheduler
@@ -58,6 +60,7 @@ struct Responder: ~Copyable, RouterDelegate {
     var recorder = WatchRecorder()
     private let hasShortReadTimeout: Bool
     private let hasShortWriteTimeout: Bool
+    private let sharesShards: Bool
     /// Nil where there are no sockets. It outlives the data plane.
     unowned(unsafe) var valueSender: (any ValueSender)?
 
@@ -67,6 +70,7 @@ struct Responder: ~Copyable, RouterDelegate {
         let (read, write) = (configuration.readMilliseconds, configuration.writeMilliseconds)
         hasShortReadTimeout = read < max(write, configuration.requestBehindMilliseconds)
         hasShortWriteTimeout = write < max(read, configuration.requestBehindMilliseconds)
+        sharesShards = configuration.sharesShards
         scheduler = SessionScheduler(configuration.buffers)
         budget = ClientBudget(configuration)
         metrics = ClientMetrics(worker: worker)
@@ -147,7 +151,7 @@ struct Responder: ~Copyable, RouterDelegate {
     /// Answers a read with an item whose value is sent from the store. Returns false if it has to be copied.
     @inline(never)
     private func send(_ item: ItemView, _ entry: Submitted, _ caller: Caller, _ now: Now) -> Bool {
-        guard let valueSender else { return false }
+        guard let valueSender, !sharesShards || item.value.count <= Self.sharedSentBytesMax else { return false }
         let format = entry.pointee.details.format
         let reply = ReplyView(format.style.language == .meta ? .metaHit(item, item.facts(now: now)) : .hit(item))
         return caller._withUnsafeGuaranteedRef {

@@ -6,8 +6,8 @@ import PeerProtocol
 // Large values on their way to a client, from the store, a disk record or another node's response.
 //
 // An answer is usually copied into the session's output and sent at the end of the turn. Of 64 KB that copy is a sixteenth of
-// the whole cost. So a large value is sent at once, from where it lies, while the shard's lock keeps it there: the kernel
-// copies it in about the time in which it would be copied here.
+// the whole cost. So a large value is sent at once, from where it lies, while the shard's lock keeps it there. That holds the
+// lock for longer than a copy, so `Responder` limits the size where other workers would wait.
 //
 // The session's output must be empty, because an earlier reply may have to wait for the end of the event-loop iteration, which
 // checks the lease.
