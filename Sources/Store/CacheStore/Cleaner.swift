@@ -64,6 +64,15 @@ struct Cleaner: ~Copyable {
         var offset = 0
     }
 
+    /// The records that one write has cleaned since it last gained a free segment.
+    struct Effort {
+        var inVain = 0
+        /// Those that were considered for eviction, less a credit for those that left.
+        var examined = 0
+        /// The most free segments so far.
+        var best = 0
+    }
+
     /// A live record of the victim.
     private struct Work {
         var location: UInt64
@@ -192,33 +201,49 @@ struct Cleaner: ~Copyable {
     /// Gets `count` free segments beyond the reserve. False if cleaning cannot do that.
     mutating func makeFree(_ count: Int, _ items: inout ItemTable, now: Now) -> Bool {
         let wanted = count + reserveCount
-        var (inVain, examined, best) = (0, 0, items.segments.freeCount)
+        var effort = Effort(best: items.segments.freeCount)
         while items.segments.freeCount < wanted {
-            if victim == nil, !findRoom(for: wanted, effort: inVain, &items, now) { return false }
-            if inVain >= Self.effortMax {
-                victim?.keptBytesBelow = 0
-                victim?.priceMax = .infinity
-            }
-            guard let current = victim else { continue }
-            let raised = Float(max(0, examined - Self.examinedMax / 4)) / Self.recordsPerDoubling
-            let (records, freed) = cleanBatch(
-                limit: .max,
-                surcharge: examined < Self.examinedMax ? raised : .infinity,
-                &items,
-                now
-            )
-            // Compaction does not show that cheap items are scarce.
-            if current.purpose == .evict { examined = max(0, examined + records - Self.keptPerFreed * freed) }
-            inVain += records
-            // Moving items takes a segment before the victim is freed, so only a new maximum is progress.
-            if items.segments.freeCount > best { (inVain, examined, best) = (0, 0, items.segments.freeCount) }
-            if inVain > Self.effortMax + Self.examinedMax + items.segments.count * items.layout.segmentBytes
-                / Record.headerBytes
-            {
-                return false
-            }
+            guard step(towards: wanted, limit: .max, &effort, &items, now) else { return false }
         }
         return true
+    }
+
+    /// One short step of `makeFree` before a write, which also spares it `keepAhead`. Returns whether another should follow.
+    /// The last resorts are left to the write.
+    mutating func makeFreeAhead(_ count: Int, _ effort: inout Effort, _ items: inout ItemTable, now: Now) -> Bool {
+        let wanted = max(count + reserveCount, Self.lowWater)
+        guard items.segments.freeCount < wanted, effort.inVain < Self.effortMax else { return false }
+        return step(towards: wanted, limit: Self.stepRecords, &effort, &items, now)
+    }
+
+    /// Borrows blocks, or cleans a batch of about `limit` records at most. False if `freeCount` cannot be reached.
+    private mutating func step(
+        towards freeCount: Int,
+        limit: Int,
+        _ effort: inout Effort,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) -> Bool {
+        if victim == nil, !findRoom(for: freeCount, effort: effort.inVain, &items, now) { return false }
+        if effort.inVain >= Self.effortMax {
+            victim?.keptBytesBelow = 0
+            victim?.priceMax = .infinity
+        }
+        guard let current = victim else { return true }
+        let raised = Float(max(0, effort.examined - Self.examinedMax / 4)) / Self.recordsPerDoubling
+        let (records, freed) = cleanBatch(
+            limit: limit,
+            surcharge: effort.examined < Self.examinedMax ? raised : .infinity,
+            &items,
+            now
+        )
+        // Compaction does not show that cheap items are scarce.
+        if current.purpose == .evict { effort.examined = max(0, effort.examined + records - Self.keptPerFreed * freed) }
+        effort.inVain += records
+        // Moving items takes a segment before the victim is freed, so only a new maximum is progress.
+        if items.segments.freeCount > effort.best { effort = Effort(best: items.segments.freeCount) }
+        let allRecords = items.segments.count * items.layout.segmentBytes / Record.headerBytes
+        return effort.inVain <= Self.effortMax + Self.examinedMax + allRecords
     }
 
     /// Borrows blocks or begins to clean a segment. False if neither is possible.

@@ -186,8 +186,9 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let frame = request.pointee.currentFrame(sentAt: nil, turn.context)
         var hash = KeyHash.hash(frame.key)
         let (index, origin) = (shards.index(of: request.pointee.slice), Origin(worker: worker, link: 0, id: id))
-        let shard = shards.lock(index)
+        let shard = shards.lock(index, for: frame, hash: hash, turn)
         if shard.pointee.refusal(of: frame, hash: hash, turn.context) == .superseded {
+            shard.pointee.endWrite(ofBytes: frame.value.count)
             shards.unlock(index)
             request.pointee.supersede()
             return attempt(id, request, at: peer, &delegate, &turn)
@@ -196,6 +197,7 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
             frame.isDeleteSummary
             ? shard.pointee.execute(summary: frame, hash: &hash, tenants: nil, origin: origin, &turn)
             : shard.pointee.execute(frame, hash: hash, origin: origin, &turn)
+        shard.pointee.endWrite(ofBytes: frame.value.count)
         if case .done(let outcome) = execution {
             request.pointee.executeHere(isFromDisk: turn.diskRecord?.item.hash == hash)
             if !frame.isDeleteSummary { deletes.noteAcknowledged(turn.writtenVersion, in: request.pointee.slice) }

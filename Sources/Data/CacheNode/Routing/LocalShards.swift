@@ -1,5 +1,6 @@
 import CacheStore
 import ClusterCore
+import PeerProtocol
 
 /// A node's shards, used without reference counting. The `Router` keeps the table alive.
 struct LocalShards {
@@ -21,6 +22,18 @@ struct LocalShards {
     /// Locks a shard; `unlock` must follow in the same call.
     @inline(__always)
     func lock(_ index: Int) -> UnsafeMutablePointer<ShardPlane> { table._withUnsafeGuaranteedRef { $0.lock(index) } }
+
+    /// The same for a request that may store a value. `ShardPlane.endWrite` must come before `unlock`.
+    @inline(__always)
+    func lock(
+        _ index: Int,
+        for frame: RequestFrame,
+        hash: UInt64,
+        _ turn: borrowing Turn
+    ) -> UnsafeMutablePointer<ShardPlane> {
+        if frame.value.count < LargeWrite.valueBytesMin { return lock(index) }
+        return table.takeUnretainedValue().lock(index, forLarge: frame, hash: hash, turn)
+    }
 
     @inline(__always)
     func unlock(_ index: Int) { table._withUnsafeGuaranteedRef { $0.unlock(index) } }

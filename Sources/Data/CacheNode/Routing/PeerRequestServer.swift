@@ -159,8 +159,11 @@ struct PeerRequestServer {
             return .refused
         }
         let index = shards.index(of: slice)
-        let shard = shards.lock(index)
-        defer { shards.unlock(index) }
+        let shard = shards.lock(index, for: frame, hash: hash, turn)
+        defer {
+            shard.pointee.endWrite(ofBytes: frame.value.count)
+            shards.unlock(index)
+        }
         if frame.predecessor != 0, !shard.pointee.hasExecutedPredecessor(of: frame, hash: hash, &turn) {
             send(.later, as: frame.id, link, &turn)
             return .refused

@@ -290,13 +290,14 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         let id = coordinator.requests.nextIdentifier
         // If this node loses the slice before it has answered, the next primary must report a win again.
         if entry.pointee.frame.verb == .metaGet { entry.pointee.frame.requestID = coordinator.drawRequestID() }
-        let shard = shards.lock(index)
+        let shard = shards.lock(index, for: entry.pointee.frame, hash: entry.pointee.hash, turn)
         let execution = shard.pointee.execute(
             entry.pointee.frame,
             hash: entry.pointee.hash,
             origin: Origin(worker: worker, link: 0, id: id),
             &turn
         )
+        shard.pointee.endWrite(ofBytes: entry.pointee.frame.value.count)
         switch execution {
         case .done(let outcome):
             coordinator.deletes.noteAcknowledged(turn.writtenVersion, in: Int(entry.pointee.slice))

@@ -6,10 +6,13 @@ struct CompressionBackoff {
     /// Consecutive failures to compress, indexed by the bit length of the value's size.
     private var failures = [Int](repeating: 0, count: Int.bitWidth + 1)
 
+    /// Whether most values of that size are left alone.
+    func isActive(plainBytes: Int) -> Bool { failures[plainBytes.leadingZeroBitCount] > Self.failuresMax }
+
     /// Whether a value is left alone. That counts as a failure.
     mutating func skips(plainBytes: Int) -> Bool {
         let size = plainBytes.leadingZeroBitCount
-        guard failures[size] > Self.failuresMax, !failures[size].isMultiple(of: Self.failuresMax) else { return false }
+        guard isActive(plainBytes: plainBytes), !failures[size].isMultiple(of: Self.failuresMax) else { return false }
         failures[size] += 1
         return true
     }

@@ -33,6 +33,8 @@ struct Compressor: ~Copyable {
     var hot: HotValues
     var unread: UnreadValues
     var queue = RecompressionQueue()
+    /// Set only during a `LargeWrite`.
+    var prepared: PreparedValue?
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
     private(set) var statistics = CompressionStatistics()
@@ -102,19 +104,41 @@ struct Compressor: ~Copyable {
         if !isForced, dictionary?.skips(plainBytes: plain.count) ?? backoff.skips(plainBytes: plain.count) {
             return leavePlain(dictionary == nil ? \.withoutDictionary : \.skipped)
         }
-        let streamBytes = ValueDictionary.streamBytes
-        let stream = scratch ?? .allocate(byteCount: streamBytes + plainBytesMax, alignment: 64)
-        scratch = stream
-        if let dictionary { dictionary.copyStream(to: stream) } else { clz4_load_dictionary(stream, nil, 0) }
         let room = min(bytesMax, isForced ? plainBytesMax : plain.count - plain.count / Self.gainShare)
-        let target = UnsafeMutableRawBufferPointer(start: stream + streamBytes, count: room)
-        let block = CompressedBlock(compressing: plain, dictionaryID: id, stream: stream, into: target)
+        let block = makeBlock(plain, dictionaryID: id, bytesMax: room)
         dictionary?.noteAttempt(plainBytes: plain.count, savedBytes: plain.count - (block?.bytes.count ?? plain.count))
         if dictionary == nil { backoff.noteAttempt(plainBytes: plain.count, hasShrunk: block != nil) }
         if maySample { dictionary?.offer(plain, version: version) }
         guard let block else { return leavePlain(dictionary == nil ? \.withoutDictionary : \.notSmaller) }
         statistics.compressed += 1
         return block
+    }
+
+    /// Nil if it does not fit.
+    private mutating func makeBlock(
+        _ plain: UnsafeRawBufferPointer,
+        dictionaryID id: Int,
+        bytesMax: Int
+    ) -> CompressedBlock? {
+        let dictionary = dictionaries[id]
+        if let prepared, let number = prepared.number(of: plain, dictionary: dictionary) {
+            return prepared.block(number, bytesMax: bytesMax)
+        }
+        let streamBytes = ValueDictionary.streamBytes
+        let stream = scratch ?? .allocate(byteCount: streamBytes + plainBytesMax, alignment: 64)
+        scratch = stream
+        if let dictionary { dictionary.copyStream(to: stream) } else { clz4_load_dictionary(stream, nil, 0) }
+        let target = UnsafeMutableRawBufferPointer(start: stream + streamBytes, count: bytesMax)
+        return CompressedBlock(compressing: plain, dictionaryID: id, stream: stream, into: target)
+    }
+
+    /// What compressing a value without the lock needs. Nil if `compress` would probably not try it.
+    func prepare(_ value: UnsafeRawBufferPointer, tenant: UInt32, partBytes: Int) -> PreparedValue? {
+        let id = current[tenant] ?? 0
+        let dictionary = dictionaries[id]
+        let isFailing = (dictionary?.backoff ?? backoff).isActive(plainBytes: min(partBytes, value.count))
+        guard mode == .always || !(isFailing || Self.looksRandom(value)) else { return nil }
+        return PreparedValue(value, partBytes: partBytes, dictionary: dictionary, dictionaryID: id)
     }
 
     @inline(__always)

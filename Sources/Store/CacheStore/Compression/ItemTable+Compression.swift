@@ -40,7 +40,7 @@ extension ItemTable {
     }
 
     /// A large value stays plain while it is hot. One that has not been read also does while `UnreadValues` says so.
-    private mutating func keepsPlain(valueBytes: Int, hash: UInt64, in pool: Slot.Kind) -> Bool {
+    mutating func keepsPlain(valueBytes: Int, hash: UInt64, in pool: Slot.Kind) -> Bool {
         guard valueBytes >= HotValues.valueBytesMin else { return false }
         compressor.hot.start()
         if compressor.hot.isHot(hash) { return true }

@@ -34,7 +34,7 @@ final class ValueDictionary {
     /// LZ4's state with the samples loaded. Copying it is much faster than loading them.
     private let stream = UnsafeMutableRawPointer.allocate(byteCount: streamBytes, alignment: 64)
     private var offers = 0
-    private var backoff = CompressionBackoff()
+    private(set) var backoff = CompressionBackoff()
     private var window = (attempts: 0, plainBytes: 0, savedBytes: 0)
     private var bestPercent = 0
 

@@ -64,6 +64,20 @@ struct PrimarySide: ~Copyable {
         return .later
     }
 
+    /// Whether `admit` would let the request pass. It records nothing.
+    func wouldAdmit(
+        _ frame: RequestFrame,
+        hash: UInt64,
+        _ slice: ShardSlice,
+        _ core: borrowing ShardCore,
+        _ turn: borrowing Turn
+    ) -> Bool {
+        let level = core.states.level(slice.local)
+        guard level == .alone || level == .replicated, turn.mayServe, replies.hasRoom else { return false }
+        guard level == .replicated, isShortOfBuffers(core, turn) else { return true }
+        return !mustThrottle(frame, hash: hash, slice, core, turn)
+    }
+
     /// The node to redirect to, for a slice that is not served here.
     private static func redirection(_ slice: ShardSlice, _ peers: PeerDirectory) -> PeerNumber {
         let view = slice.view

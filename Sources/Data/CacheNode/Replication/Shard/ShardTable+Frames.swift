@@ -18,8 +18,11 @@ extension ShardTable {
         case .entry:
             let entry = try EntryFrame(body)
             let index = index(of: entry.slice)
-            let shard = lock(index)
-            defer { unlock(index, admitsWaiters: isBackground) }
+            let shard = lock(index, for: entry, turn.now)
+            defer {
+                shard.pointee.endWrite(ofBytes: entry.payload.count)
+                unlock(index, admitsWaiters: isBackground)
+            }
             try shard.pointee.receive(entry, body: body, from: peer, target: .link(link), &turn)
         case .acknowledgement:
             let acknowledgement = try AcknowledgementFrame(body)
