@@ -11,16 +11,21 @@ struct BatchPrefetcher: ~Copyable {
     private let shards: LocalShards?
     /// For each shard, the first key of the batch in it; -1 where there is none.
     private let heads: UnsafeMutablePointer<Int32>
+    /// The shards that the batch uses. With hundreds of shards, looking for them would cost more than the prefetching saves.
+    private let used: UnsafeMutablePointer<Int32>
 
     init(_ shards: LocalShards?) {
         let count = shards?.count ?? 0
         self.shards = shards
         heads = .allocate(capacity: count)
         heads.initialize(repeating: -1, count: count)
+        used = .allocate(capacity: count + 1)
+        used.initialize(repeating: 0, count: count + 1)
     }
 
     deinit {
         heads.deallocate()
+        used.deallocate()
     }
 
     /// Prefetches the memory that the batch will read: all page headers, then all index lines, then all items, so that
@@ -30,7 +35,7 @@ struct BatchPrefetcher: ~Copyable {
         _ count: Int,
         _ routes: borrowing RouteTable
     ) {
-        var used: UInt64 = 0
+        var usedCount = 0
         for index in (0..<count).reversed() {
             let entry = keys + index
             let shard = Int(entry.pointee.shard)
@@ -38,15 +43,18 @@ struct BatchPrefetcher: ~Copyable {
                 routes.prefetch(Int(entry.pointee.slice))
                 continue
             }
-            entry.pointee.next = heads[shard]
+            let next = heads[shard]
+            entry.pointee.next = next
             heads[shard] = Int32(truncatingIfNeeded: index)
-            used |= 1 &<< UInt64(truncatingIfNeeded: shard)
+            // Without a branch, which the CPU could not predict. That needs one spare element.
+            used[usedCount] = entry.pointee.shard
+            usedCount &+= next < 0 ? 1 : 0
         }
-        guard used != 0, let shards else { return }
-        run(.pages, keys, used, shards)
-        run(.buckets, keys, used, shards)
-        run(.items, keys, used, shards)
-        for index in 0..<count where keys[index].shard >= 0 { heads[Int(keys[index].shard)] = -1 }
+        guard usedCount > 0, let shards else { return }
+        run(.pages, keys, usedCount, shards)
+        run(.buckets, keys, usedCount, shards)
+        run(.items, keys, usedCount, shards)
+        for position in 0..<usedCount { heads[Int(used[position])] = -1 }
     }
 
     /// Makes a pass over the keys of each of the used shards, under the shard's lock.
@@ -54,13 +62,12 @@ struct BatchPrefetcher: ~Copyable {
     private func run<Details>(
         _ pass: Pass,
         _ keys: UnsafeMutablePointer<RoutedRequest<Details>>,
-        _ used: UInt64,
+        _ usedCount: Int,
         _ shards: LocalShards
     ) {
-        // With more than 64 shards, several share a bit. Shards without keys are skipped.
-        for shard in 0..<shards.count where used & (1 &<< UInt64(truncatingIfNeeded: shard)) != 0 {
+        for position in 0..<usedCount {
+            let shard = Int(used[position])
             var index = heads[shard]
-            guard index >= 0 else { continue }
             let plane = shards.lock(shard)
             while index >= 0 {
                 let entry = keys + Int(index)
