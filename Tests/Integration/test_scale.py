@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import subprocess
+import tempfile
 import time
 
 import skips
@@ -24,6 +25,21 @@ from support import ClusterTest, reports
 MEMORY = "64M"
 MEMORY_BYTES = nodes.size_bytes(MEMORY)
 PATIENCE_SECONDS = 120.0
+
+
+def link_count(cluster, name):
+    """The node's established connections from or to a cluster port."""
+    ports = {node.cluster[1] for node in cluster.nodes}
+    process = pathlib.Path(f"/proc/{cluster.process_ids()[name]}")
+    sockets = set()
+    for descriptor in (process / "fd").iterdir():
+        with contextlib.suppress(OSError):
+            sockets.add(os.readlink(descriptor))
+    rows = (line.split() for line in (process / "net/tcp").read_text().splitlines()[1:])
+    return sum(
+        row[3] == "01" and f"socket:[{row[9]}]" in sockets and any(int(end[-4:], 16) in ports for end in row[1:3])
+        for row in rows
+    )
 
 
 class ManyNodes(ClusterTest):
@@ -89,6 +105,39 @@ class ManyNodes(ClusterTest):
             for _ in range(5):
                 load.sweep(checker, addresses, keys)
         self.assertEqual(watch.voter_changes(), 0, "the voters have come to rest")
+
+    @support.long
+    @support.quiet
+    def test_one_of_12_encrypted_nodes_with_32_workers_restarts_hot_and_all_links_return(self):
+        count, workers = 12, 32
+        key = nodes.generate_key(support.henge, pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "key"))
+        cluster = self.form(count, workers=workers, arguments=("--cluster-key-file", str(key)))
+        checker, keys = self.filled(cluster, 1000)
+
+        def total(metric):
+            return sum(cluster.metrics(name)[metric] for name in cluster.clients())
+
+        voter = next(name for name in cluster.clients() if cluster.metrics(name)["henge_voting"])
+        other = next(name for name in cluster.clients() if not cluster.metrics(name)["henge_voting"])
+        fences = total("henge_lives_ended_total")
+        for name in (other, voter):
+            # The smallest sample has no short-lived connection, such as a membership exchange.
+            wanted = min(link_count(cluster, name) for _ in range(5))
+            # Each worker, the control thread and the replication thread have a link with every other node.
+            self.assertGreaterEqual(wanted, (count - 1) * (workers + 2))
+            began = time.monotonic()
+            done = cluster.run("restart", via=name)
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr + cluster.log_tail(name))
+
+            def has_all_links(name=name, wanted=wanted):
+                return link_count(cluster, name) >= wanted
+
+            nodes.poll("all links", time.monotonic() + 10, has_all_links)
+            reports.append(f"{name} has restarted and has {wanted} links after {time.monotonic() - began:.1f} s")
+            cluster.wait_settled(timeout=PATIENCE_SECONDS)
+        self.assertEqual(total("henge_lives_ended_total"), fences)
+        self.assertEqual(quarantines(cluster), [])
+        self.assert_all_there(cluster, checker, keys)
 
     @support.long
     @support.quiet
