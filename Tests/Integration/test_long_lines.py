@@ -6,6 +6,7 @@ import concurrent.futures
 import socket
 
 import support
+from harness.memory_watch import MIB, OVERHEAD_BYTES, MemoryWatch
 from test_flush_prefix import names, store
 from test_gateway import Gateways, soon
 from test_users import PASSWORD, Users, is_closed
@@ -58,3 +59,21 @@ class LongLinesTest(Users):
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             replies = pool.map(lambda talk: talk.ask(line, end="END"), [self.talk(address) for _ in range(4)])
         self.assertEqual(list(replies), ["VALUE last 0 1\r\nx\r\nEND"] * 4)
+
+    def test_64_workers_with_a_longest_line_each_stay_within_the_overhead_of_the_sizing_page(self) -> None:
+        workers = 64
+        cluster = self.cluster(1, workers=workers, memory="64M")
+        line = b"get" + (b" " + b"k" * 249) * 66_000
+        # Connections are spread evenly over the workers.
+        clients = [self.enterContext(socket.create_connection(cluster.nodes[0].client, 60)) for _ in range(workers)]
+
+        def ask(client: socket.socket) -> bytes:
+            client.sendall(line)
+            client.sendall(b"\r\n")
+            with client.makefile("rb") as replies:
+                return replies.readline()
+
+        with MemoryWatch(cluster.process_ids).running() as memory, concurrent.futures.ThreadPoolExecutor(64) as pool:
+            self.assertEqual(list(pool.map(ask, clients)), [b"END\r\n"] * workers)
+        support.reports.append(f"{memory.peak_bytes // MIB} MiB in all")
+        self.assertLessEqual(memory.peak_bytes // MIB, OVERHEAD_BYTES // MIB + 12 * (workers - 4) + 16 * workers)
