@@ -42,6 +42,7 @@ from .bench_servers import HengeWithLocalReads, Pinning, Ports, Server, has_memc
 from .nodes import ClusterError, size_bytes
 from .page_loads import LOADS
 from .page_systems import GATEWAYS, NODES, ROUND_TRIP_MS, SETUPS
+from .thread_usage import ThreadUsage
 
 SECONDS, ROUNDS = 2.0, 5
 # How long a side has its turn within a round, about. Longer ones let the machine change between the two; shorter ones
@@ -56,7 +57,7 @@ SMOKE_BEFORE = ("get-1", "memory", "hit-ratio", "crawl-mediawiki")
 # Each overload or disk case takes seconds at any size, so a smoke run has only these unless --case names others.
 SMOKE_OVERLOAD = ("loki", "flood-crash", "full-restart", "full-pause")
 # These start clusters of their own, and most of their code also runs in another case of a smoke run.
-NOT_IN_SMOKE = ("crawl-wordpress", "pages", "verb-trips")
+NOT_IN_SMOKE = (*GROUPS["twelve"], "crawl-wordpress", "pages", "verb-trips")
 GATEWAYS_MAX, NODES_MAX = 100, 30
 
 
@@ -77,10 +78,11 @@ def keys_of(bench: Bench, case: Case, server: Server) -> int:
 
 def arguments_of(bench: Bench, case: Case, server: Server) -> list[object]:
     return [
-        *("--connections", CONNECTIONS, "--depth", case.depth, "--get-share", case.get_share),
+        *("--connections", case.connections or CONNECTIONS, "--depth", case.depth, "--get-share", case.get_share),
         *("--keys-per-get", case.keys_per_get, "--value-size", case.value_bytes),
         *(("--keys", REFILL_KEYS, "--look-aside") if case.refills else ("--keys", keys_of(bench, case, server))),
         *(("--zipf", case.zipf) if case.zipf else ()),
+        *(("--rate", case.rate) if case.rate else ()),
     ]
 
 
@@ -93,13 +95,15 @@ def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[st
             bench.generate(part, "fill", *fill, wire=wire, watch=False)
     turns = max(1, round(bench.seconds / TURN_SECONDS))
     seconds = bench.seconds / turns
+    mode, usages = "open" if case.rate else "closed", (ThreadUsage(), ThreadUsage())
     rounds: list[list[dict[str, Any]]] = []
     for number in range(bench.rounds):
         done: list[list[dict[str, Any]]] = [[], []]
         for turn in range(turns):
-            for (server, wire), results in zip(sides, done):
+            for (server, wire), results, usage in zip(sides, done, usages):
                 length = ("--warm-up", seconds / 10, "--seconds", seconds, "--seed", number * turns + turn + 1)
-                result = bench.generate(server, "closed", *arguments_of(bench, case, server), *length, wire=wire)
+                with usage.counting(server.pids):
+                    result = bench.generate(server, mode, *arguments_of(bench, case, server), *length, wire=wire)
                 if case.refills and result["hits"] > 0.1 * result["gets"]:
                     raise ClusterError(f"{case.name}: {result['hits']} of {result['gets']} gets hit; use fewer rounds")
                 if case.get_share == 1.0 and not case.refills and result["misses"]:
@@ -124,6 +128,7 @@ def measure(bench: Bench, case: Case, servers: tuple[Server, Server]) -> dict[st
             "henge": statistics.median(ours["generator_us"] for ours, _ in rounds),
             "peer": statistics.median(theirs["generator_us"] for _, theirs in rounds),
         },
+        "threads": {"henge": usages[0].shares, "peer": usages[1].shares},
         "local_share": servers[0].local_share() if isinstance(servers[0], HengeWithLocalReads) else None,
         "rounds": [{"henge": ours, "peer": theirs} for ours, theirs in rounds],
     }
@@ -160,11 +165,13 @@ def row(result: dict[str, Any]) -> str:
     ratio, generator = result["ratio"], result["generator_us"]
     goal = f"{result['goal']:.2f}" if result["goal"] is not None else "-"
     local = "" if result["local_share"] is None else f"; {result['local_share']:.0%} local reads"
+    shares = [f"{kind} {share:.0%}" for kind, share in result["threads"]["henge"].items() if share >= 0.01]
+    threads = f"\n{'':16} Henge's threads: {', '.join(shares)}" if len(shares) > 1 else ""
     return (
         f"{result['case']:16} {result['henge_us']['median']:9.3f} {result['peer_us']['median']:9.3f}"
         f" {ratio['median']:6.3f} {'(%.3f..%.3f)' % (ratio['least'], ratio['greatest']):>18} {goal:>5}"
         f" {result['henge_per_second'] / 1e3:10.1f} {result['peer_per_second'] / 1e3:9.1f}"
-        f" {'%.2f / %.2f' % (generator['henge'], generator['peer']):>13}  {result['peer']}{local}"
+        f" {'%.2f / %.2f' % (generator['henge'], generator['peer']):>13}  {result['peer']}{local}{threads}"
     )
 
 

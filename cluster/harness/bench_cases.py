@@ -55,6 +55,10 @@ class Case:
     refills: bool = False
     # The exponent of the keys' popularity; None for uniform.
     zipf: float | None = None
+    # None for the default of all cases.
+    connections: int | None = None
+    # The requests a second of an open loop; None saturates the servers.
+    rate: int | None = None
 
     @property
     def unit(self) -> str:
@@ -81,6 +85,9 @@ META = Side("henge", wire="meta")
 ASIDE, ASIDE_3 = Side("henge-aside"), Side("henge-3-r1-aside")
 WITH_AND_WITHOUT = Side("henge-3-r1-local"), Side("henge-3-r1-off")
 GATEWAY_WITH_AND_WITHOUT = Side("gateway-3-r1"), Side("gateway-3-r1-off")
+TWELVE, POOL_12, NUTCRACKER_12 = Side("henge-12-r1"), Side("pool-12"), Side("nutcracker-12")
+# Each node has about the connections of one of three, and under a light load the same rate.
+CONNECTIONS_12, LIGHT_RATE, LIGHT_RATE_12 = 192, 1250, 5000
 
 CASES = [
     Case("get-1", goal=at_most(0.90)),
@@ -100,11 +107,19 @@ CASES = [
     Case("tenant-get-1", Side("henge-tenant"), HENGE, goal=at_most(1.05)),
     Case("unix-get-1", Side("henge-unix"), goal=at_most(0.50)),
     Case("workers-2", Side("henge-workers-2"), Side("memcached-threads-2"), get_share=0.9),
-    Case("pool-mixed", Side("henge-3-r1"), Side("pool"), get_share=0.9),
-    Case("pool-set", Side("henge-3-r1"), Side("pool"), get_share=0.0),
+    Case("pool-mixed", Side("henge-3-r1"), Side("pool"), get_share=0.9, goal=at_most(1.20)),
+    Case("pool-set", Side("henge-3-r1"), Side("pool"), get_share=0.0, goal=at_most(1.50)),
+    Case("pool-mixed-16", Side("henge-3-r1"), Side("pool"), get_share=0.9, depth=16, goal=at_most(1.00)),
+    Case("pool-light", Side("henge-3-r1"), Side("pool"), get_share=0.9, rate=LIGHT_RATE),
     Case("pool-get-64k", Side("henge-3-r1"), Side("pool"), value_bytes=65_536, keys=2_000, goal=at_most(1.60)),
     Case("pool-zipf", Side("henge-3-r1"), Side("pool"), get_share=0.9, zipf=1.0),
     Case("pool-zipf-local", Side("henge-3-r1-local"), Side("pool"), get_share=0.9, zipf=1.0, goal=at_most(1.10)),
+    Case("pool-12-mixed", TWELVE, POOL_12, get_share=0.9, connections=CONNECTIONS_12, goal=at_most(2.40)),
+    Case("pool-12-set", TWELVE, POOL_12, get_share=0.0, connections=CONNECTIONS_12, goal=at_most(3.00)),
+    Case("pool-12-light", TWELVE, POOL_12, get_share=0.9, connections=CONNECTIONS_12, rate=LIGHT_RATE_12),
+    Case("cluster-12", TWELVE, NUTCRACKER_12, get_share=0.9, connections=CONNECTIONS_12),
+    Case("cluster-12-set", TWELVE, NUTCRACKER_12, get_share=0.0, connections=CONNECTIONS_12),
+    Case("cluster-12-light", TWELVE, NUTCRACKER_12, get_share=0.9, connections=CONNECTIONS_12, rate=LIGHT_RATE_12),
     Case("cluster-3-r0", Side("henge-3-r0"), Side("nutcracker"), get_share=0.9, goal=at_most(0.55)),
     Case("cluster-3-r0-16", Side("henge-3-r0"), Side("nutcracker"), get_share=0.9, depth=16, goal=Goal(0.19, 0.30)),
     Case("cluster-3-r1", Side("henge-3-r1"), Side("nutcracker"), get_share=0.9, goal=at_most(0.60)),
@@ -189,7 +204,8 @@ GROUPS = {
     "verbs": [*VERBS],
     "local": ["local-mixed", "local-zipf", "local-gw-mixed", "local-gw-zipf"],
     "disk": ["disk-get-1", *DISK],
-    "pool": ["pool-mixed", "pool-set", "pool-get-64k", "pool-zipf", "pool-zipf-local"],
+    "pool": ["pool-mixed", "pool-set", "pool-mixed-16", "pool-light", "pool-get-64k", "pool-zipf", "pool-zipf-local"],
+    "twelve": [case.name for case in CASES if case.ours == TWELVE],
 }
 
 # Three nodes with one replica, each case by a function of `bench_overload`; --memory, --workers and --encrypted apply.
@@ -234,9 +250,17 @@ DESCRIPTIONS = {
     "unix-get-1": "get by a unix socket, one in flight; beside memcached by TCP",
     "pool-mixed": "three nodes with one replica, 9 gets to 1 set; beside three memcacheds without a proxy",
     "pool-set": "the same, sets alone",
+    "pool-mixed-16": "the same, 9 gets to 1 set, 16 in flight",
+    "pool-light": f"the same, 9 gets to 1 set, {LIGHT_RATE:,} requests a second",
     "pool-get-64k": "the same, gets of 64 KB",
     "pool-zipf": "the same, 9 gets to 1 set of keys drawn with Zipf 1.0",
     "pool-zipf-local": "the same with --local-reads at the nodes",
+    "pool-12-mixed": "twelve nodes with one replica, 9 gets to 1 set; beside twelve memcacheds without a proxy",
+    "pool-12-set": "the same, sets alone",
+    "pool-12-light": f"the same, 9 gets to 1 set, {LIGHT_RATE_12:,} requests a second",
+    "cluster-12": "twelve nodes with one replica, 9 gets to 1 set; beside nutcracker and twelve memcacheds",
+    "cluster-12-set": "the same, sets alone",
+    "cluster-12-light": f"the same, 9 gets to 1 set, {LIGHT_RATE_12:,} requests a second",
     "cluster-3-r0": "three nodes without replicas, any node asked; beside nutcracker and three memcacheds",
     "cluster-3-r0-16": "the same, 16 in flight",
     "cluster-3-r1": "three nodes with one replica, any node asked; beside nutcracker and three memcacheds",

@@ -433,18 +433,18 @@ class MemcachedByTLS(Memcached):
 
 
 class Pool:
-    """Three memcached servers whose clients spread the keys themselves.
+    """`count` memcached servers whose clients spread the keys themselves.
 
-    The generator does not hash. Instead each server has a key space of its own, a third as large, so that every
-    request arrives at the server that holds its item.
+    The generator does not hash. Instead each server has a key space of its own, with its share of the keys, so that
+    every request arrives at the server that holds its item.
     """
 
-    name = "3 memcached"
     login: str | None = None
 
-    def __init__(self, numbers: Ports):
+    def __init__(self, numbers: Ports, count: int = 3):
+        self.name = f"{count} memcached"
         self._stack = contextlib.ExitStack()
-        self.members = [Memcached(numbers) for _ in range(3)]
+        self.members = [Memcached(numbers) for _ in range(count)]
 
     def __enter__(self) -> Pool:
         with contextlib.ExitStack() as stack:
@@ -471,17 +471,17 @@ def key_spaces(server: Server) -> list[Server]:
 
 
 class Nutcracker:
-    """nutcracker before three memcacheds; its time is that of all four processes."""
+    """nutcracker before `count` memcacheds; its time is that of all these processes."""
 
-    name = "nutcracker+3 memcached"
     login = None
 
-    def __init__(self, numbers: Ports, *, megabytes: int = 1024, arguments: tuple[str, ...] = ()):
+    def __init__(self, numbers: Ports, *, count: int = 3, megabytes: int = 1024, arguments: tuple[str, ...] = ()):
         """`megabytes` and `arguments` are for each memcached."""
         if not has_nutcracker():
             raise Skipped("no nutcracker")
+        self.name = f"nutcracker+{count} memcached"
         self._stack = contextlib.ExitStack()
-        self._backends = [Memcached(numbers, megabytes=megabytes, arguments=arguments) for _ in range(3)]
+        self._backends = [Memcached(numbers, megabytes=megabytes, arguments=arguments) for _ in range(count)]
         self._port, self._statistics = numbers.take(2)
         self._cores = Pinning.choose().server
         self._process: Process | None = None
@@ -552,6 +552,7 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "henge-3-r1-local": HengeWithLocalReads,
     "henge-3-r1-off": HengeWithoutLocalReads,
     "henge-3-r1-sealed": lambda program, numbers: Henge(program, numbers, count=3, replicas=1, sealed=True),
+    "henge-12-r1": lambda program, numbers: Henge(program, numbers, count=12, replicas=1),
     "gateway-3-r0": lambda program, numbers: HengeByGateway(program, numbers, replicas=0),
     "gateway-3-r1": lambda program, numbers: HengeByGateway(program, numbers, replicas=1),
     "gateway-3-r1-off": lambda program, numbers: HengeByGateway(program, numbers, replicas=1, allows_local_reads=False),
@@ -567,7 +568,9 @@ SERVERS: dict[str, Callable[[str, Ports], ContextManager[Server]]] = {
     "memcached-tls": lambda _, numbers: MemcachedByTLS(numbers),
     "memcached-threads-2": lambda _, numbers: Memcached(numbers, threads=2),
     "pool": lambda _, numbers: Pool(numbers),
+    "pool-12": lambda _, numbers: Pool(numbers, 12),
     "nutcracker": lambda _, numbers: Nutcracker(numbers),
+    "nutcracker-12": lambda _, numbers: Nutcracker(numbers, count=12),
 }
 
 
