@@ -26,6 +26,33 @@ import Testing
         return cluster
     }
 
+    /// Returns the primaries that a replica asks for a permit now. `zones` has the zone of each member.
+    private func beginRound(_ cluster: TestCluster, at replica: Int = 1, zones: [String] = ["", ""]) -> [NodeSlot] {
+        let peers = zones.enumerated().map { index, zone in
+            Topology.Peer(
+                number: PeerNumber(UInt32(index + 1)),
+                nodeGeneration: NodeGeneration(node: NodeID(high: 0, low: UInt64(index + 1)), generation: 1),
+                name: "n",
+                cluster: Endpoint(.v4(1), port: 1),
+                zone: zone
+            )
+        }
+        let primaries = Array(repeating: PeerNumber(1), count: Slice.count)
+        let topology = Topology(
+            version: 1,
+            own: cluster.nodes[replica].number,
+            ringHash: 1,
+            peers: peers,
+            primaries: primaries,
+            epochs: Array(repeating: 1, count: Slice.count),
+            ownerCount: 1,
+            desired: primaries
+        )
+        var demand = PermitDemand()
+        cluster.change(replica) { shard, _ in shard.beginReadRequest(now: cluster.now.instant, &demand) }
+        return demand.primaries(in: topology, cluster.look(replica) { $0.core.peers })
+    }
+
     /// A replica requests a read permit; returns whether it gets one. `appliedIndex` is the last log entry that it has
     /// applied; nil means all.
     @discardableResult
@@ -35,7 +62,7 @@ import Testing
         appliedIndex: UInt64? = nil
     ) -> Bool {
         let now = cluster.now
-        cluster.change(replica) { shard, _ in _ = shard.beginReadRequest(now: now.instant) }
+        _ = beginRound(cluster, at: replica)
         let known = appliedIndex ?? cluster.table.appliedIndex
         let slots = [0, replica].map { cluster.table.slot(of: cluster.nodes[$0].nodeGeneration) ?? 99 }
         let request = ReadRequest(askedAt: now.instant, appliedIndex: known, branch: 0, milliseconds: 100)
@@ -58,7 +85,7 @@ import Testing
     @Test func `a replica answers while it may, and has the value`() throws {
         let cluster = try cluster()
         #expect(read(cluster) == primary)
-        let slots = cluster.change(1) { shard, _ in shard.beginReadRequest(now: cluster.now.instant) }
+        let slots = beginRound(cluster)
         #expect(slots == [cluster.table.slot(of: cluster.nodes[0].nodeGeneration)])
         #expect(permit(cluster))
         #expect(read(cluster) == hit("a"))
@@ -106,11 +133,29 @@ import Testing
         let cluster = try cluster()
         func renewals(after reads: Int) -> Int {
             for _ in 0..<reads { _ = read(cluster) }
-            return (0..<100).count { _ in
-                !cluster.change(1) { shard, _ in shard.beginReadRequest(now: cluster.now.instant) }.isEmpty
-            }
+            return (0..<100).count { _ in !beginRound(cluster).isEmpty }
         }
         #expect([0, 3, 1000].map(renewals) == [0, 3, 16])
+    }
+
+    /// How many permits a replica asks for after that many reads.
+    private func requests(after reads: Int, zones: [String]) throws -> Int {
+        let cluster = try cluster()
+        for _ in 0..<reads { _ = read(cluster) }
+        return (0..<20).count { _ in !beginRound(cluster, zones: zones).isEmpty }
+    }
+
+    @Test func `among many members, a permit is asked for only while its reads pay for it`() throws {
+        let zones = Array(repeating: "", count: PermitDemand.smallMembersMax + 1)
+        #expect(try requests(after: PermitDemand.readsMin - 1, zones: zones) == 0)
+        #expect(try requests(after: PermitDemand.readsMin, zones: zones) == 1)
+        #expect(try requests(after: 3, zones: Array(zones.dropLast())) == 3)
+    }
+
+    @Test func `a single read renews the permit of another zone's primary, whatever the cluster's size`() throws {
+        let others = Array(repeating: "b", count: 11)
+        #expect(try requests(after: 3, zones: ["a"] + others) == 3)
+        #expect(try requests(after: 3, zones: ["b"] + others) == 0)
     }
 
     @Test func `the primary learns of a replica's reads although they no longer raise the frequency`() throws {

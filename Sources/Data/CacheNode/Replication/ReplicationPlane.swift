@@ -240,11 +240,12 @@ package struct ReplicationPlane: ~Copyable {
 
     private mutating func requestReads(_ turn: inout Turn) {
         let now = turn.now.instant
-        var primaries: Set<NodeSlot> = []
-        shards.withEach { primaries.formUnion($0.beginReadRequest(now: now)) }
+        var demand = PermitDemand()
+        shards.withEach { $0.beginReadRequest(now: now, &demand) }
+        let primaries = demand.primaries(in: ring, shards.withShard(0) { $0.core.peers })
         // The idle interval is longer than a permit.
         if !primaries.isEmpty { noteWorkers(activeAt: now) }
-        for primary in primaries.sorted() { reportApplied(to: primary, askedAt: now, &turn) }
+        for primary in primaries { reportApplied(to: primary, askedAt: now, &turn) }
     }
 
     private func reportApplied(to primary: NodeSlot, askedAt: Instant?, _ turn: inout Turn) {

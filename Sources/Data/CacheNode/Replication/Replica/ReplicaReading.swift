@@ -15,11 +15,16 @@ struct ReplicaReading: ~Copyable {
         var unixMilliseconds: UInt64 = 0
         /// How often it is still to be renewed. Each read adds one, so a page that follows a pause finds a permit.
         var renewals: UInt8 = 0
+        /// The reads that have wanted it since the last round of requests.
+        var reads = 0
 
         /// About a second's worth.
         private static var renewalsMax: UInt8 { 16 }
 
-        mutating func want() { if renewals < Self.renewalsMax { renewals += 1 } }
+        mutating func want() {
+            if renewals < Self.renewalsMax { renewals += 1 }
+            reads &+= 1
+        }
 
         /// Whether an item may be served: all replicas have it, and it cannot have expired by the primary's clock.
         func covers(version: UInt64, expiry: UInt32, now: Instant) -> Bool {
@@ -108,20 +113,19 @@ struct ReplicaReading: ~Copyable {
         primaries[local.offset] = 0
     }
 
-    /// Returns the primaries from which to request a permit now.
-    mutating func beginRequest(now: Instant) -> [NodeSlot] {
+    /// Begins a round of requests, and adds the permits that clients have wanted lately to `demand`.
+    mutating func beginRequest(now: Instant, _ demand: inout PermitDemand) {
         if areAnyNew {
             areAnyNew = false
             for local in 0..<count where places[local].primary != nil && places[local].since == nil {
                 places[local].since = now
             }
         }
-        var asked: [NodeSlot] = []
         for slot in permits.indices where permits[slot].renewals > 0 {
             permits[slot].renewals -= 1
-            asked.append(NodeSlot(slot))
+            demand.add(reads: permits[slot].reads, of: NodeSlot(slot))
+            permits[slot].reads = 0
         }
-        return asked
     }
 
     /// Stores a permit that a primary has granted.
@@ -134,7 +138,8 @@ struct ReplicaReading: ~Copyable {
             until: until,
             settledVersion: permit.settledVersion,
             unixMilliseconds: permit.unixMilliseconds,
-            renewals: permits[Int(primary)].renewals
+            renewals: permits[Int(primary)].renewals,
+            reads: permits[Int(primary)].reads
         )
         guard uncoveredCount > 0 else { return }
         for local in 0..<count where primaries[local] == 0 && places[local].primary == primary {

@@ -138,8 +138,10 @@ extension ShardPlane {
     /// Records that the node has applied all that a quorum of voters had stored after the round began.
     package mutating func confirmRound(_ number: UInt64) { replica.failover.confirm(number) }
 
-    /// The primaries from which to request a permit, because clients read their slices here.
-    package mutating func beginReadRequest(now: Instant) -> [NodeSlot] { core.states.beginPermitRequest(now: now) }
+    /// Adds the primaries whose slices clients read here to `demand`.
+    mutating func beginReadRequest(now: Instant, _ demand: inout PermitDemand) {
+        core.states.beginPermitRequest(now: now, &demand)
+    }
 
     package mutating func take(_ permit: ReadPermit, from primary: NodeSlot) { core.states.take(permit, from: primary) }
 

@@ -163,7 +163,9 @@ struct SliceStates: ~Copyable {
     // MARK: - Read permits
 
     /// See `ReplicaReading.beginRequest`.
-    mutating func beginPermitRequest(now: Instant) -> [NodeSlot] { permits.beginRequest(now: now) }
+    mutating func beginPermitRequest(now: Instant, _ demand: inout PermitDemand) {
+        permits.beginRequest(now: now, &demand)
+    }
 
     mutating func take(_ permit: ReadPermit, from primary: NodeSlot) { permits.take(permit, from: primary) }
 
