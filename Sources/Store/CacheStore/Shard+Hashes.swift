@@ -51,6 +51,9 @@ extension Shard {
         set { cleaner.evictionLog.isEnabled = newValue }
     }
 
+    /// How many evictions wait to be taken.
+    public var recordedEvictionCount: Int { cleaner.evictionLog.count }
+
     /// The evictions since the last call, oldest first.
     public mutating func takeEvictions() -> [Eviction] {
         cleaner.evictionLog.count == 0 ? [] : cleaner.evictionLog.take()

@@ -128,6 +128,33 @@ import Testing
         #expect(frequency(cluster, 1, stream.keys[1499]) == 1)
     }
 
+    @Test func `a large cluster reports reads and evictions in rounds, unless many wait`() throws {
+        let (stream, members) = (ReadStream(keys: ReportRounds.countMax + 2), ClusterPace.smallMembersMax + 1)
+        let cluster = try stream.cluster(memoryBytes: 16 << 20, sharesEvictions: true, members: members)
+        for key in stream.keys { cluster.request(0, .set, key, "v") }
+        try cluster.run()
+        func reports(after milliseconds: UInt64) -> Set<Frame.Kind?> {
+            cluster.pass(milliseconds)
+            cluster.advance(0)
+            return Set(cluster.take(to: 1).map(\.kind))
+        }
+        let round = ClusterPace(members: members).hintMilliseconds
+        #expect(reports(after: round - cluster.now.instant.nanoseconds / 1_000_000 % round).isEmpty)
+        cluster.request(0, .get, stream.keys[0])
+        let (hash, now) = (KeyHash.hash(stream.keys[1]), cluster.now)
+        cluster.change(0) { shard, _ in
+            var version: UInt64 = 0
+            shard.store.visit(hash: hash, now: now) { version = $0.version }
+            _ = shard.store.evict(Eviction(hash: hash, version: version), keepsRead: false, isRecorded: true, now: now)
+        }
+        #expect(reports(after: round - 1).isEmpty)
+        #expect(reports(after: 1) == [.accesses, .evictions])
+        for key in stream.keys[3...] { cluster.request(0, .get, key) }
+        #expect(reports(after: 1).isEmpty)
+        cluster.request(0, .get, stream.keys[2])
+        #expect(reports(after: 1) == [.accesses])
+    }
+
     @Test func `where nothing can be sent, reads are dropped and counted`() throws {
         let cluster = try TestCluster.inSync(3)
         cluster.request(0, .set, keys[0], "a")
@@ -269,10 +296,10 @@ private struct ReadStream {
     }
 
     /// The first node is the primary of the slices, the second is an in-sync replica of each.
-    func cluster(memoryBytes: Int, sharesEvictions: Bool = false) throws -> TestCluster {
+    func cluster(memoryBytes: Int, sharesEvictions: Bool = false, members: Int = 2) throws -> TestCluster {
         var configuration = ReplicationConfiguration()
         if !sharesEvictions { configuration.rules = .without(\.sharesEvictions) }
-        let cluster = TestCluster(2, configuration: configuration, memoryBytes: memoryBytes)
+        let cluster = TestCluster(members, configuration: configuration, memoryBytes: memoryBytes)
         cluster.start([0, 1], slices)
         try cluster.run()
         for slice in slices { try #require(cluster.look(0) { $0.replicas(of: slice) }?.count == 1, "slice \(slice)") }

@@ -30,6 +30,9 @@ package struct ClusterPace: Hashable, Sendable {
     /// The least average time between two reports of a node to all others.
     package var reportMilliseconds: UInt64 { scaled(perMember: 20, in: 0...5000) }
 
+    /// Between two rounds of a node's access hints and eviction reports; 0 if there are no rounds.
+    package var hintMilliseconds: UInt64 { scaled(perMember: 20, in: 0...2000) }
+
     /// The longest delay before a member that does not answer is dialed again.
     package var redialMillisecondsMax: UInt64 { scaled(perMember: 20, in: 50...1000) }
 

@@ -38,6 +38,7 @@ struct ShardFeatures: ~Copyable {
     private var sampling = ShardSampling()
     private var hints: AccessReports
     private var evictions = SharedEvictions()
+    private var reportRounds = ReportRounds()
     private var grants: ShardGrants
 
     init(slices: Range<Int>, nodeMemoryBytes: Int, _ configuration: ReplicationConfiguration, holders: HolderBook) {
@@ -530,8 +531,10 @@ struct ShardFeatures: ~Copyable {
 
     /// Called once in every tick, before the store's housekeeping.
     mutating func advance(_ core: inout ShardCore, _ turn: inout Turn) {
-        hints.send(&core, &turn)
-        evictions.send(&core, &turn)
+        if reportRounds.isDue(core, now: turn.now.instant) {
+            hints.send(&core, &turn)
+            evictions.send(&core, &turn)
+        }
         cacheAside.expire(turn.context)
         grants.advance(now: turn.now.instant)
         if core.hasDisk { disk.expire(now: turn.now.instant) }
