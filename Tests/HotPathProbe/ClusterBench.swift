@@ -73,14 +73,13 @@ private final class BenchNode {
         toll.count { complete() }
     }
 
+    /// Makes the calls of the data plane that a worker makes for a read from a link.
     private func take(_ frame: UnsafeRawBufferPointer, from peer: PeerNumber) {
+        plane.pointee.noteProgress(of: peer, now: turn.pointee.context.now.instant)
+        plane.pointee.expect(frame)
         do throws(MalformedBytes) {
             guard let (kind, body, _) = try Frame.next(in: frame) else { throw MalformedBytes() }
-            switch kind {
-            case .request: try plane.pointee.receive(request: body, from: peer, link: peer.value, &turn.pointee)
-            case .response: plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
-            default: _ = try shards.receive(kind, body, from: peer, link: peer.value, &turn.pointee)
-            }
+            try plane.pointee.receive(kind, body, from: peer, link: peer.value, &turn.pointee)
         } catch {
             complain("a node sent what no node understands")
             exit(1)

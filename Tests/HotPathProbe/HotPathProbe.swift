@@ -138,11 +138,7 @@ private final class Bench {
                 var rest = node.turn.pointee.bytes.bytes
                 while let (kind, body, count) = try Frame.next(in: rest) {
                     rest = UnsafeRawBufferPointer(rebasing: rest[count...])
-                    if kind == .response {
-                        plane.pointee.receive(try ResponseFrame(body), from: PeerNumber(1), &turn.pointee)
-                    } else {
-                        try plane.pointee.receive(kind, body, from: PeerNumber(1), link: 1, &turn.pointee)
-                    }
+                    try plane.pointee.receive(kind, body, from: PeerNumber(1), link: 1, &turn.pointee)
                 }
             } catch {
                 complain("the node and the gateway do not understand each other")

@@ -18,6 +18,8 @@ package struct DataPlane: ~Copyable {
     package let configuration: DataPlaneConfiguration
     private var sessions: SessionDispatcher
     private var router: ClientRouter
+    /// The router keeps the table alive.
+    private let shards: LocalShards?
 
     /// - Parameters:
     ///   - shards: nil on a node without a store, which forwards every request.
@@ -53,6 +55,7 @@ package struct DataPlane: ~Copyable {
         firstUse: UInt32
     ) {
         self.configuration = configuration
+        self.shards = shards.map(LocalShards.init)
         let misses = openMisses ?? OpenMisses(countMax: 4096, mayHaveLostMissesAt: nil, locks: nil)
         let refills = RefillMatcher(worker: worker, misses: misses, topology: topology, rules: configuration.rules)
         sessions = SessionDispatcher(worker: worker, configuration: configuration, refills: refills)
@@ -431,7 +434,7 @@ package struct DataPlane: ~Copyable {
     /// See `NearCacheConfiguration.awaitsMemory`.
     package mutating func openNearCache() { router.openNearCache() }
 
-    /// A node's frame about local reads: a `lease`, a `grant`, or the request for one.
+    /// Any frame that another node has sent to this worker. `link` is where responses and acknowledgements go.
     package mutating func receive(
         _ kind: Frame.Kind,
         _ body: UnsafeRawBufferPointer,
@@ -439,9 +442,16 @@ package struct DataPlane: ~Copyable {
         link: UInt32,
         _ turn: inout Turn
     ) throws(MalformedBytes) {
-        if kind == .lease || kind == .grant { return try router.receiveLocal(kind, body, from: peer, &turn) }
-        let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
-        try router.serveLocal(kind, body, GatewayAccess(nil), for: caller, &turn)
+        switch kind {
+        case .request: try receive(request: body, from: peer, link: link, &turn)
+        case .response: receive(try ResponseFrame(body), from: peer, &turn)
+        case .lease, .grant: try router.receiveLocal(kind, body, from: peer, &turn)
+        case .leaseRequest, .grantRequest:
+            let caller = RemoteCaller(peer: peer, link: link, sampler: sessions.responder.metrics.sampler)
+            try router.serveLocal(kind, body, GatewayAccess(nil), for: caller, &turn)
+        default:
+            guard let shards, shards.receive(kind, body, from: peer, link: link, &turn) else { throw MalformedBytes() }
+        }
     }
 
     /// A response from another node.

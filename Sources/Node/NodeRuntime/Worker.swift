@@ -491,19 +491,9 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         from peer: PeerNumber,
         link: UInt32
     ) throws(MalformedBytes) {
-        switch kind {
-        case .request:
-            try plane.pointee.receive(request: body, from: peer, link: link, &turn.pointee)
-        case .response:
-            hasResponse = true
-            plane.pointee.receive(try ResponseFrame(body), from: peer, &turn.pointee)
-        case .lease, .grant, .leaseRequest, .grantRequest:
-            if kind == .leaseRequest { checkClocks(isExact: true, hasInput: false) }
-            try plane.pointee.receive(kind, body, from: peer, link: link, &turn.pointee)
-        default:
-            let isTaken = try shared.shards?.receive(kind, body, from: peer, link: link, &turn.pointee)
-            if isTaken != true { throw MalformedBytes() }
-        }
+        if kind == .response { hasResponse = true }
+        if kind == .leaseRequest { checkClocks(isExact: true, hasInput: false) }
+        try plane.pointee.receive(kind, body, from: peer, link: link, &turn.pointee)
         queueLargeFrames()
     }
 

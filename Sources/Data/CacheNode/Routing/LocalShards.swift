@@ -47,6 +47,18 @@ struct LocalShards {
         return body(&shard.pointee)
     }
 
+    /// See `ShardTable.receive`. Returns false for a malformed frame too.
+    @inline(__always)
+    func receive(
+        _ kind: Frame.Kind,
+        _ body: UnsafeRawBufferPointer,
+        from peer: PeerNumber,
+        link: UInt32,
+        _ turn: inout Turn
+    ) -> Bool {
+        table._withUnsafeGuaranteedRef { (try? $0.receive(kind, body, from: peer, link: link, &turn)) ?? false }
+    }
+
     /// See `ShardPlane.valueBytes`.
     func valueBytes(_ hash: UInt64, _ key: UnsafeRawBufferPointer, _ now: Now) -> Int? {
         withShard(of: Slice.index(of: hash)) { $0.valueBytes(hash: hash, key: key, now: now) }

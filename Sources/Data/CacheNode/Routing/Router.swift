@@ -636,7 +636,8 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     mutating func noteProgress(of peer: PeerNumber, now: Instant) {
         coordinator.hear(peer, now: now)
         // Only a primary needs it. After a hot restart, the shards are locked while this node already forwards.
-        if coordinator.routes.hasBeenPrimary, let table { progress.note(peer, by: worker, to: table, now: now) }
+        guard coordinator.routes.hasBeenPrimary, progress.takeReport(of: peer, now: now) else { return }
+        table?.recordProgress(of: peer, by: worker, now: now)
     }
 
     /// See `FramePrefetcher.expect`.

@@ -35,18 +35,18 @@ extension ShardTable {
     }
 }
 
-/// Passes a worker's reads from other nodes to `ReplicaProgress`, rarely enough that the lock costs nothing.
+/// Decides when a worker passes its reads from other nodes to `ReplicaProgress`, rarely enough that the lock costs nothing.
 struct ProgressReporter {
     private static let intervalMilliseconds: UInt64 = 5
 
     /// When each member is to be reported again, by its number.
     private var due: [Instant] = []
 
-    mutating func note(_ peer: PeerNumber, by worker: UInt16, to shards: ShardTable, now: Instant) {
+    mutating func takeReport(of peer: PeerNumber, now: Instant) -> Bool {
         let index = Int(peer.value)
         while due.count <= index { due.append(now) }
-        guard due[index] <= now else { return }
+        guard due[index] <= now else { return false }
         due[index] = now.advanced(byMilliseconds: Self.intervalMilliseconds)
-        shards.recordProgress(of: peer, by: worker, now: now)
+        return true
     }
 }
