@@ -33,6 +33,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     let index: UInt16
     let loop: EventLoop
     let shared: SharedState
+    /// Reading it from `shared` would count references to an array that all workers use.
+    private let workerCount: Int
     private let port: WorkerPort
     private(set) var hello: Hello
     /// Allocated separately, as in `ClientSession.Storage`.
@@ -104,6 +106,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         self.loop = loop
         self.shared = shared
         port = shared.workers[Int(index)]
+        workerCount = shared.workers.count
         let configuration = shared.configuration
         disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hasLocalListener = configuration.clientPlaces.contains { if case .local = $0 { true } else { false } }
@@ -470,10 +473,12 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
             if room.pointee.completions.isEmpty { return room.pointee.removeAll() }
             room.pointee.exchangeCompletions(with: &completions)
             room.pointee.removeAll()
-            for place in completions.indices where shared.worker(for: completions[place]) == Int(index) {
+            var ownCount = 0
+            for place in completions.indices where completions[place].worker(of: workerCount) == Int(index) {
                 plane.pointee.complete(completions[place], &turn.pointee)
+                ownCount += 1
             }
-            post(completions, from: index, to: shared)
+            if ownCount < completions.count { post(completions, from: index, to: shared) }
             completions.removeAll(keepingCapacity: true)
         }
     }

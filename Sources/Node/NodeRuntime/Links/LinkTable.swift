@@ -189,16 +189,18 @@ final class Link: EventHandler {
     private func takeFrames(_ bytes: UnsafeRawBufferPointer) throws(MalformedBytes) -> Int {
         var consumed = 0
         var expected = 0
+        // Each use of an unowned reference retains it, so it is read once for all frames.
+        let owner = table.owner
         while !isClosed {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
             guard let (kind, body, count) = try Frame.next(in: rest) else { break }
-            if consumed == expected { expected += table.owner.expect(rest) }
+            if consumed == expected { expected += owner.expect(rest) }
             consumed += count
             if kind == .hello {
                 isAwaitingHello = false
                 table.greet(self, try Hello(body))
             } else {
-                try table.owner.receive(kind, body, from: peer, link: number)
+                try owner.receive(kind, body, from: peer, link: number)
             }
         }
         return consumed
