@@ -19,6 +19,7 @@ final class ConnectionList<Connection: AnyObject> {
         state.deallocate()
     }
 
+    var count: Int { state.pointee.count }
     var isEmpty: Bool { state.pointee.count == 0 }
 
     func append(_ connection: Connection) {

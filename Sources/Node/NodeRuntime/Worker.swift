@@ -372,7 +372,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     private func flushLinks(began: Instant, isUrgent: Bool) -> Bool {
         let bytes = links.urgentBytes
         let now = bytes > 0 ? loop.readMonotonicClock() : began
-        switch linkCork.endTurn(began: began, now: now, eventCount: isUrgent ? 0 : loop.eventCount, bytes: bytes) {
+        let (eventCount, linkCount) = (isUrgent ? 0 : loop.eventCount, links.outputCount)
+        switch linkCork.endTurn(began: began, now: now, eventCount: eventCount, bytes: bytes, linkCount: linkCount) {
         case .wait: return true
         case .limit: port.traffic.linkCorkLimits.add(1, ordering: .relaxed)
         case .send: break

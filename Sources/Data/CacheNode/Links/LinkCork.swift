@@ -5,9 +5,14 @@ package import ClusterCore
 /// A packet costs the kernels as much as several requests cost the nodes. A busy worker therefore polls for more work
 /// first, and sends once there is none: it never sleeps with corked frames. After a single event it sends at once.
 package struct LinkCork: Sendable {
-    /// The longest that frames stay corked, checked at the end of each iteration. A higher value saves packets on a
-    /// worker that is never idle, and adds as much latency to each hop.
-    package static let nanosecondsMax: UInt64 = 500_000
+    /// The longest that frames for so many links stay corked, checked at the end of each iteration. A higher value saves
+    /// packets on a worker that is never idle, and adds as much latency to each hop.
+    ///
+    /// Each link takes a packet. With a fixed limit, a worker with many links would spend most of its time on sending.
+    package static func nanosecondsMax(linkCount: Int) -> UInt64 {
+        min(max(UInt64(linkCount) * 50_000, 500_000), 2_000_000)
+    }
+
     /// The limit on corked bytes, for all members together. Larger batches gain nothing.
     package static let bytesMax = 64 * 1024
 
@@ -29,12 +34,18 @@ package struct LinkCork: Sendable {
     /// - Parameters:
     ///   - eventCount: how many connections had events in this iteration.
     ///   - bytes: the size of the unsent frames.
-    package mutating func endTurn(began: Instant, now: Instant, eventCount: Int, bytes: Int) -> CorkDecision {
+    ///   - linkCount: how many links have such frames.
+    package mutating func endTurn(
+        began: Instant,
+        now: Instant,
+        eventCount: Int,
+        bytes: Int,
+        linkCount: Int
+    ) -> CorkDecision {
         let earlier = since.take()
         guard bytes > 0, eventCount > (earlier == nil ? 1 : 0) else { return .send }
-        guard bytes < Self.bytesMax, now.nanoseconds(since: earlier ?? began) < Self.nanosecondsMax else {
-            return .limit
-        }
+        let waited = now.nanoseconds(since: earlier ?? began)
+        guard bytes < Self.bytesMax, waited < Self.nanosecondsMax(linkCount: linkCount) else { return .limit }
         since = earlier ?? began
         return .wait
     }

@@ -547,6 +547,9 @@ final class LinkTable {
     /// Whether a link has something to send.
     var hasOutput: Bool { !dirty.isEmpty }
 
+    /// How many links have something to send.
+    var outputCount: Int { dirty.count }
+
     /// Closes the connections with unsent responses to other nodes, because those may be stale.
     func abandonAnswers() {
         for link in dirty.all where rules.carriesAnswers(link.number) { close(link) }

@@ -159,8 +159,10 @@ extension World {
         }
         let isBusy = bytes > 0 && !isUrgent && Int.random(in: 0..<8, using: &random) == 0
         let now = now(process).instant
-        let waits = thread.cork.endTurn(began: now, now: now, eventCount: isBusy ? 2 : 0, bytes: bytes) == .wait
-        thread.corkedUntil = waits ? time + UInt64.random(in: 1...LinkCork.nanosecondsMax, using: &random) : .max
+        let (events, links) = (isBusy ? 2 : 0, thread.dirty.count)
+        let decision = thread.cork.endTurn(began: now, now: now, eventCount: events, bytes: bytes, linkCount: links)
+        let (waits, limit) = (decision == .wait, LinkCork.nanosecondsMax(linkCount: links))
+        thread.corkedUntil = waits ? time + UInt64.random(in: 1...limit, using: &random) : .max
         return waits
     }
 
