@@ -50,6 +50,30 @@ import Testing
         #expect(!isInquiring(at: 5010))
     }
 
+    /// The probes that follow a wait which is reported once, and is over 10 ms later. A helper reports that silence.
+    private func probesAfterBriefWait(members: Int, silence: UInt16) -> Int {
+        var probes = IndirectProbes()
+        let pace = ClusterPace(members: members)
+        probes.noteWaits([PeerNumber(2): .at(0)], pace: pace, now: .at(30))
+        var count = 0
+        for now: UInt64 in 30..<500 {
+            if now == 40 { probes.noteWaits([:], pace: pace, now: .at(now)) }
+            let actions = probes.advance(to: .at(now)) { _ in (NodeID(high: 0, low: 2), [PeerNumber(3)]) }
+            for case .send(var probe, _) in actions {
+                (probe.isEcho, probe.silentMilliseconds) = (true, silence)
+                _ = probes.receive(probe, now: .at(now))
+                if now >= 40 { count += 1 }
+            }
+        }
+        return count
+    }
+
+    @Test func `in a large cluster, probes outlast a wait only after a confirmation`() {
+        #expect(probesAfterBriefWait(members: 12, silence: 0) == 0)
+        #expect(probesAfterBriefWait(members: 12, silence: 100) > 0)
+        #expect(probesAfterBriefWait(members: 3, silence: 0) > 0)
+    }
+
     @Test func `a node that loses packets, or only large ones, removes no replica that answers`() {
         var count = 0
         let lossy = confirmation { _, _ in

@@ -65,7 +65,7 @@ struct HealthWatch: Sendable {
 
     /// Takes the members for whose replicas writes are waiting, and since when.
     mutating func noteWaits(_ waits: [PeerNumber: Instant], _ cluster: borrowing ClusterState, now: Instant) {
-        removals.noteWaits(waits, rules: cluster.configuration.rules, now: now)
+        removals.noteWaits(waits, pace: cluster.log.pace, rules: cluster.configuration.rules, now: now)
     }
 
     mutating func note(_ report: SicknessReport, from sender: NodeID, now: Instant) {

@@ -28,6 +28,8 @@ struct IndirectProbes: Sendable {
         /// The last report has named the suspect, and no confirmation has followed. The inquiry does not expire meanwhile,
         /// because a slow replication thread reports rarely.
         var isPending = false
+        /// Whether a removal has been confirmed at any time.
+        var wasConfirmed = false
         var helpers: [Helper] = []
         var nextRound: Instant
     }
@@ -52,7 +54,15 @@ struct IndirectProbes: Sendable {
     var nextDeadline: Instant { inquiries.lazy.map(\.nextRound).min() ?? .distantFuture }
 
     /// Takes all members for which writes wait, and since when.
-    mutating func noteWaits(_ waits: [PeerNumber: Instant], rules: ClusterRules = .all, now: Instant) {
+    mutating func noteWaits(
+        _ waits: [PeerNumber: Instant],
+        pace: ClusterPace = ClusterPace(),
+        rules: ClusterRules = .all,
+        now: Instant
+    ) {
+        // Under load, brief waits for any member are common. If each left an inquiry running, the probes would grow with the
+        // square of the members, and cause further waits.
+        if pace.isLarge { inquiries.removeAll { !$0.wasConfirmed && waits[$0.suspect] == nil } }
         for (suspect, since) in waits.sorted(by: { $0.key < $1.key }) { noteWait(for: suspect, since: since, now: now) }
         for index in inquiries.indices where rules.inquiriesOutlastSlowTicks {
             inquiries[index].isPending = waits[inquiries[index].suspect] != nil
@@ -112,6 +122,7 @@ struct IndirectProbes: Sendable {
             guard isPrompt, isSound || echo.silentMilliseconds >= Self.silenceMilliseconds else { return nil }
             inquiries[index].nextRound = now.advanced(byMilliseconds: Self.intervalMilliseconds.confirmed)
             inquiries[index].isPending = false
+            inquiries[index].wasConfirmed = true
             return .confirm(inquiries[index].suspect, until: now.advanced(byMilliseconds: Self.validMilliseconds))
         }
         return nil
