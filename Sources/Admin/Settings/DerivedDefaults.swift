@@ -29,7 +29,7 @@ struct DerivedDefaults {
         fitMemoryOption()
         // Further workers would wait for each other's shards, and need more memory than the store has.
         if origins["workers"] == nil, settings.workers > settings.defaultWorkersMax {
-            (settings.workers, origins["workers"]) = (settings.defaultWorkersMax, .derived(from: "store.memory"))
+            (settings.workers, self.origins["workers"]) = (settings.defaultWorkersMax, .derived(from: "store.memory"))
         }
     }
 
