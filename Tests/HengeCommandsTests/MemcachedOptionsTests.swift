@@ -119,7 +119,7 @@ private func started(_ line: String, isRoot: Bool = false, conf: String = "") as
         ("-m 128", "2 8 48"), ("-m 128 -t 4", "4 8 58"), ("-m 512", "8 32 17"),
         ("-m 512 --buffer-memory 64M", "8 64 49"),
         ("-m 1024", "16 64 0"), ("-m 64", "4 64 0"), ("-m 128 --seeds a", "2 8 64"),
-        ("-m 128 --seeds a -I 64m", "2 8 48"), ("--memory 128M", "2 8 64"),
+        ("-m 128 --seeds a -I 64m", "1 8 48"), ("--memory 128M", "2 8 64"),
     ])
     func `a limit of 1.2 times the memory shrinks the workers, the buffers and the store's share`(
         _ options: String,

@@ -24,7 +24,7 @@ import Testing
     @Test func `a scan asks for few of its keys, and leaves credit for keys in use`() {
         var budget = GrantBudget()
         #expect((300..<700).contains(requests(in: 20_000, .firstRead, &budget)))
-        #expect(requests(in: 200, .stable, &budget) == 200)
+        #expect(requests(in: 80, .stable, &budget) == 80)
     }
 
     @Test(arguments: [GrantRequest.Reason.firstRead, .stable, .refetch], [0, 1000])
@@ -33,9 +33,9 @@ import Testing
         #expect(requests(in: 50_000, reason, &budget, localReads: 1, writtenAfter: lag) < 2500)
     }
 
-    @Test func `keys that are written after three local reads are always asked for`() {
+    @Test func `keys that are written after five local reads are always asked for`() {
         var budget = GrantBudget()
-        #expect(requests(in: 10_000, .stable, &budget, localReads: 3, writtenAfter: 0) == 10_000)
+        #expect(requests(in: 10_000, .stable, &budget, localReads: 5, writtenAfter: 0) == 10_000)
     }
 
     @Test func `a prefix in debt asks again soon after its grants begin to pay`() {

@@ -5,9 +5,12 @@ import PeerProtocol
 /// A local read saves a round trip, and a write that waits for the holder takes two more. Scans, sessions and keys that are
 /// written after few reads therefore cause almost no grants.
 struct GrantBudget {
-    /// The unit of the credit. A request shares its packets with a read, so it costs a small part of a round trip.
-    private static var request: Int { 1 }
-    private static var roundTrip: Int { 8 * request }
+    /// In units of the credit.
+    private static var roundTrip: Int { 8 }
+    /// A request shares its packets with a read, but leases and renewals follow it.
+    private static var request: Int { 3 }
+    /// Twice the time that the write loses. Grants that only break even in time cost a fifth more CPU time.
+    private static var delayedWrite: Int { 4 * roundTrip }
     /// First reads leave this much for keys that have been read repeatedly.
     private static var reserve: Int { 32 * roundTrip }
     /// The credit is bounded, so that it soon follows a change of the load.
@@ -42,6 +45,6 @@ struct GrantBudget {
 
     /// A node has revoked a grant.
     mutating func noteRevocation(hasDelayedWrite: Bool) {
-        credit = max(credit - (hasDelayedWrite ? 2 * Self.roundTrip : 2 * Self.request), -Self.debtMax)
+        credit = max(credit - (hasDelayedWrite ? Self.delayedWrite : 2 * Self.request), -Self.debtMax)
     }
 }
