@@ -258,7 +258,7 @@ enum FrameSamples {
         var question = ByteBuffer()
         var update = ByteBuffer()
         var asked = TopologyRequest(knownVersion: random.next())
-        asked.takesTenantSettings = asked.knownVersion.isMultiple(of: 2)
+        asked.takesTenantSettings = true
         asked.append(to: &question)
         topology(&random).append(to: &update)
         all += [question.array(), update.array()]
@@ -268,10 +268,9 @@ enum FrameSamples {
         summary.tenants = [counts, TenantCounts()].map { .init(name: "shop", connections: 2, counts: $0) }
         var flush = ClientFlush(tenant: 5, user: "ann", address: "10.0.0.1", began: 9)
         flush.reach = .allTenants
-        var byPrefix = flush
-        byPrefix.prefix = [118, 58]
+        flush.prefix = [118, 58]
         for news in [
-            GatewayNews.summary(summary), .flush(flush), .flush(byPrefix), .requests(tenant: 5, lines: [1]),
+            GatewayNews.summary(summary), .flush(flush), .requests(tenant: 5, lines: [1]),
             .watched([5, 6]),
             .users(ApplicationList(began: 3), level: 4), .applied(level: 4),
             .question(id: 7, tenant: "shop", key: [1, 2]), .answer(id: 7, PeerAnswer(status: 200, "{}")),

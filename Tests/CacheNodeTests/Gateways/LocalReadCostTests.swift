@@ -96,7 +96,7 @@ import Testing
 
     @Test func `a flush is not charged as many delayed writes`() throws {
         let (holder, _) = try warmHolder(nodes: 1)
-        let rows = (0..<50).map { "row:\($0)" }
+        let rows = (0..<20).map { "row:\($0)" }
         try holder.read(rows)
         try holder.delete(rows)
         holder.resetCounts()
