@@ -7,6 +7,7 @@ import json
 import os
 import signal
 import time
+from collections.abc import Callable
 
 import recipes
 import support
@@ -43,15 +44,23 @@ class StoppedClockTest(RecipeTest, NetworkTest):
         return self.enterContext(Gateway(cluster, arguments=self.gateway_arguments, places=places, launcher=launcher))
 
     def stale_after_pause(
-        self, cluster: NetworkCluster, machine: Node, pid: int, keys: list[str], writer: Node, seconds: float
+        self,
+        cluster: NetworkCluster,
+        machine: Node,
+        pid: int,
+        keys: list[str],
+        writer: Node,
+        seconds: float,
+        local_reads: Callable[[], float] | None = None,
     ) -> list[str]:
         """The keys that a machine still returns, although they were deleted while it was paused and cut off."""
         self.write(writer, "old", keys)
         reads = [f"get {key}" for key in keys]
         with contextlib.closing(recipes.Client(machine)) as client, contextlib.closing(recipes.Client(writer)) as other:
-            # A key that has been written is held after a second.
-            is_warm = support.deadline(2.5)
-            while not is_warm():
+            # A key that has been written is held after a second, or after some refusals.
+            is_warm, is_late, before = support.deadline(2.5), support.deadline(30), local_reads and local_reads()
+            while not is_warm() or (local_reads and local_reads() == before):
+                self.assertFalse(is_late(), f"{machine.name} reads nothing locally")
                 client.send(reads)
                 self.assertEqual(len(list(client.values(len(keys)))), len(keys))
                 time.sleep(0.005)
@@ -82,7 +91,8 @@ class StoppedClockTest(RecipeTest, NetworkTest):
             keys = recipes.keys_of(writer, 12)
             for machine, pid in ((paused, paused.process.pid), (self.host, gateway.pid)):
                 with self.subTest(machine=machine.name, seconds=seconds):
-                    self.assertEqual(self.stale_after_pause(cluster, machine, pid, keys, writer, seconds), [])
+                    counter = (lambda: gateway.metrics()[LOCAL]) if uses_leases and machine is self.host else None
+                    self.assertEqual(self.stale_after_pause(cluster, machine, pid, keys, writer, seconds, counter), [])
         pages = [cluster.metrics(name) for name in cluster.clients()]
         of_nodes = [sum(page.get(each, 0) for page in pages) for each in (REPLICA_READS, LOCAL)]
         self.assertEqual([count > 0 for count in (*of_nodes, gateway.metrics()[LOCAL])], [uses_leases] * 3)
