@@ -69,7 +69,7 @@ extension World {
             arena: arena,
             shards: ShardTable(
                 count: 1,
-                store: StoreConfiguration(memoryBytes: 1 << 20),
+                store: StoreConfiguration(memoryBytes: Slice.count << 10),
                 configuration: ReplicationConfiguration(),
                 locks: nil
             ),
