@@ -32,6 +32,8 @@ enum ReadsBehindWrite<Delegate: RouterDelegate & ~Copyable> {
             else { return }
         }
         for read in reads where !read.pointee.order.endsWithWrite {
+            // The list is that of a hash, which other keys may have too.
+            guard read.pointee.key.elementsEqual(frame.key) else { return }
             guard read.pointee.mayReadCopy, !read.pointee.reads.isHeld, read.pointee.transferBytes == 0,
                 requests.reason(of: read) == .earlierRequest,
                 requests.secureRoom(for: read, valueBytes: frame.value.count, &delegate)
