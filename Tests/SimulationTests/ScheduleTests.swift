@@ -199,11 +199,11 @@ import Testing
     @Test func `every rule that can be switched off has a scenario, and its scenario can be run`() throws {
         for control in ReplicationControl.all { _ = try Schedule(control.scheduleText) }
         #expect(Set(ReplicationControl.all.map(\.name)).count == ReplicationControl.all.count)
-        // Five rules have a second control: with an unreadable disk record, for what `status` shows, for a hot restart,
-        // with nodes as holders, and with a seed of another cluster.
+        // These are further controls of a rule: with an unreadable disk record, for what `status` shows, for a hot restart,
+        // with nodes as holders, for keys that were fetched ahead, and with a seed of another cluster.
         let seconds = [
             "replicatesUnreadableRefusals", "relaysNameBrokenLinks", "restartsOutlastLeases", "writesRevokeNodesGrants",
-            "outdatedSeed",
+            "writesRevokeFetchesAhead", "outdatedSeed",
         ]
         let firsts = ReplicationControl.all.filter { !seconds.contains($0.name) }
         #expect(Set(firsts.map(\.rules)).count == firsts.count)

@@ -141,7 +141,7 @@ import Testing
         var opened: [Int] = []
         for number in 0..<100 {
             let deadline = Instant(nanoseconds: number < 10 ? 1 : 3)
-            let waiter = FlushQueues.Waiter(prefix: Array("p\(number):".utf8), origin: origin, deadline: deadline)
+            let waiter = FlushQueues.QueuedFlush(prefix: Array("p\(number):".utf8), origin: origin, deadline: deadline)
             if queues.add(waiter, tenant: shop) { opened.append(number) }
         }
         var counts: [Int] = []

@@ -6,7 +6,7 @@ import ClusterCore
 /// another, each for all prefixes that have arrived meanwhile, until none waits. So a tenant has one flush under way in the
 /// whole cluster. The queues are not replicated: a command whose primary changes is sent again.
 struct FlushQueues {
-    struct Waiter {
+    struct QueuedFlush {
         let prefix: [UInt8]
         /// Gets a completion when the flush has ended.
         let origin: Origin
@@ -15,13 +15,13 @@ struct FlushQueues {
     }
 
     /// A tenant has an entry while a worker is in charge of its queue. Oldest first.
-    private var queues: [UInt32: [Waiter]] = [:]
+    private var queues: [UInt32: [QueuedFlush]] = [:]
 
     /// The slice whose primary has the tenant's queue.
     static func slice(of tenant: UInt32) -> Int { Int(tenant) % Slice.count }
 
     /// Returns true if the caller is in charge of the queue now, and has to call `takeNext` until that returns nil.
-    mutating func add(_ waiter: Waiter, tenant: UInt32) -> Bool {
+    mutating func add(_ waiter: QueuedFlush, tenant: UInt32) -> Bool {
         let isFirst = queues[tenant] == nil
         queues[tenant, default: []].append(waiter)
         return isFirst
@@ -34,13 +34,13 @@ struct FlushQueues {
         of tenant: UInt32,
         sessions all: SessionPrefixes,
         now: Instant
-    ) -> (filter: FlushFilter, waiters: [Waiter])? {
+    ) -> (filter: FlushFilter, waiters: [QueuedFlush])? {
         let waiting = (queues.removeValue(forKey: tenant) ?? []).filter { now < $0.deadline }
         guard let first = waiting.first else { return nil }
         let sessions = all.adding(all.tenants.filter { $0.number == tenant })
         let flushesSessions = sessions.contains(prefix: first.prefix, tenant: tenant)
         var prefixes: Set<[UInt8]> = []
-        var (taken, left, bytes) = ([Waiter](), [Waiter](), 0)
+        var (taken, left, bytes) = ([QueuedFlush](), [QueuedFlush](), 0)
         for waiter in waiting {
             if prefixes.count < FlushFilter.prefixesMax, bytes + waiter.prefix.count <= FlushFilter.totalBytesMax,
                 sessions.contains(prefix: waiter.prefix, tenant: tenant) == flushesSessions,

@@ -47,7 +47,15 @@ struct HeldKeys: ~Copyable {
         var isUnused = false
         var grant: Grant?
         /// Whether it was asked for before any read, and none has come yet.
-        var isFetchedAhead = false
+        private(set) var isFetchedAhead = false
+
+        /// Notes a request for a grant.
+        mutating func noteRequest(_ reason: GrantRequest.Reason, isAhead: Bool) {
+            (isUnused, isFetchedAhead) = (reason == .firstRead, isAhead)
+        }
+
+        /// Notes a read, and returns whether it is the first of a key that was fetched ahead.
+        mutating func endFetchAhead() -> Bool { exchange(&isFetchedAhead, with: false) }
 
         /// Ends the grant because the key changes.
         mutating func revoke(now: Instant) {

@@ -178,7 +178,7 @@ struct LocalReads: ~Copyable {
         _ counters: inout RoutingCounters,
         _ turn: inout Turn
     ) {
-        if exchange(&entry.pointee.isFetchedAhead, with: false) {
+        if entry.pointee.endFetchAhead() {
             counters.usedFetchesAhead &+= 1
             patterns.noteUse(of: key.bytes, now: turn.now.instant)
         }
@@ -298,8 +298,8 @@ struct LocalReads: ~Copyable {
         let pause = min(max(afterMilliseconds, 2), Self.askMilliseconds) &<< UInt64(entry.pointee.refusals)
         entry.pointee.askAt = now.advanced(byMilliseconds: pause)
         entry.pointee.refusals = min(entry.pointee.refusals + 1, 6)
-        (entry.pointee.reason, entry.pointee.isUnused) = (.stable, reason == .firstRead)
-        entry.pointee.isFetchedAhead = false
+        entry.pointee.reason = .stable
+        entry.pointee.noteRequest(reason, isAhead: false)
     }
 
     /// Asks for a key as its first read would. If the node refuses, that read can still ask for itself.
@@ -327,7 +327,7 @@ struct LocalReads: ~Copyable {
         request.omittedBytesMin = UInt32(Validation.largeBytesMin)
         renewals.send(to: peer, &turn)
         turn.send(to: .peer(peer)) { request.append(to: &$0) }
-        (entry.pointee.isUnused, entry.pointee.isFetchedAhead) = (true, true)
+        entry.pointee.noteRequest(.firstRead, isAhead: true)
         counters.fetchesAhead &+= 1
     }
 

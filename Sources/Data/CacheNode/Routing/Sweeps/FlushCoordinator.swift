@@ -142,7 +142,7 @@ private struct Flush<Tag> {
         let origin = Origin(worker: worker, link: 0, id: mark | UInt64(slice))
         if case .prefix(let prefix, let tenant) = scope {
             guard slice == FlushQueues.slice(of: tenant) else { return 0 }
-            let waiter = FlushQueues.Waiter(prefix: prefix, origin: origin, deadline: deadline)
+            let waiter = FlushQueues.QueuedFlush(prefix: prefix, origin: origin, deadline: deadline)
             if shards.withShard(of: slice, { $0.flushQueues.add(waiter, tenant: tenant) }) { openedQueue = tenant }
             change(slice, to: .here)
             return 0
