@@ -157,7 +157,10 @@ class ChartReleasesTest(unittest.TestCase):
             objects, before = self.plane.identities(self.namespace), self.all("statefulsets")
             notes = self.plane.run(f"{helm} upgrade shop {CHART} --reuse-values")
             self.assertIn("WARNING: replicas=3 is not the number of pods", notes)
-            self.assertEqual(self.all("statefulsets"), before)
+            after = self.all("statefulsets")
+            # Every pod has that probe now.
+            del after["shop"]["template"]["spec"]["containers"][0]["startupProbe"]
+            self.assertEqual(after, before)
 
             notes = self.plane.run(f"{helm} upgrade shop {CHART} --reuse-values -f {values} --set confirmReplicas=true")
             self.assertNotIn("WARNING", notes)
