@@ -21,6 +21,13 @@ extension World {
         return outcome
     }
 
+    /// A drawn fault may just have cost the node its lease, so that it would refuse. An operator then waits, and tries again.
+    func finalize(at index: Int) {
+        func lacksLease() -> Bool { nodes[index].process.map { !$0.control.snapshot(now: now($0)).hasLease } ?? false }
+        if options.isDrawn, lacksLease() { _ = run(atMostMilliseconds: 5000) { !lacksLease() } }
+        upgrade(.finalize, at: index)
+    }
+
     /// The peer protocol versions that a process offers in its hellos.
     func protocolVersions(_ process: Process) -> ClosedRange<UInt16> {
         min(process.control.clusterVersion, process.program).peerProtocol...process.program.peerProtocol

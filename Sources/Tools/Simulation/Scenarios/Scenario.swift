@@ -521,7 +521,7 @@ extension Scenario {
         case .slewClock(let index, let thousandths): world.slewClock(index, thousandths: thousandths)
         case .freeze(let index): world.freeze(index)
         case .install(let index, let program): world.install(program, on: index)
-        case .finalize(let index): world.upgrade(.finalize, at: index)
+        case .finalize(let index): world.finalize(at: index)
         case .holdUpgrade(let index): world.upgrade(.hold, at: index)
         case .resumeUpgrade(let index): world.upgrade(.resume, at: index)
         case .setReplicas(let replicas, let indices): for index in indices { world.setReplicas(replicas, on: index) }
