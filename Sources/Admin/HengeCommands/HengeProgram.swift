@@ -93,19 +93,38 @@ package struct Henge: ParsableCommand {
         CommandConfiguration(
             commandName: "henge",
             abstract: "A memcached-compatible cache cluster.",
-            subcommands: furtherCommands.get() + ownCommands
+            groupedSubcommands: groups
         )
     }
 
-    private static let ownCommands: [any ParsableCommand.Type] = [
-        Serve.self, GatewayCommand.self, Status.self, Top.self, MemoryView.self, Events.self, AppCommand.self,
-        Tasks.self, RingView.self,
-        KeyView.self, GetItem.self, SetItem.self, DeleteItem.self, Flush.self, Drain.self, Undrain.self, Forget.self,
-        Form.self, Brake.self, Doctor.self, Reload.self, Restart.self, Upgrade.self, KeyRingCommand.self,
-        AppCommand.self,
-        UserCommand.self, TokenCommand.self, GatewayKeyCommand.self, BridgeCommand.self, Config.self, DebugBundle.self,
-        ManualCommand.self, Completion.self, VersionView.self,
-    ]
+    /// The sections of the help. The manual lists the commands in the same order.
+    private static var groups: [CommandGroup] {
+        let common: [any ParsableCommand.Type] = [
+            Serve.self, GatewayCommand.self, AppCommand.self, Status.self, Top.self, Doctor.self,
+        ]
+        return [
+            CommandGroup(name: "Common", subcommands: furtherCommands.get() + common),
+            CommandGroup(
+                name: "Item",
+                subcommands: [GetItem.self, SetItem.self, DeleteItem.self, KeyView.self, Flush.self]
+            ),
+            CommandGroup(
+                name: "Diagnostic",
+                subcommands: [MemoryView.self, Events.self, Tasks.self, RingView.self, DebugBundle.self]
+            ),
+            CommandGroup(
+                name: "Maintenance",
+                subcommands: [Config.self, Reload.self, Restart.self, Upgrade.self, Drain.self, Undrain.self]
+            ),
+            CommandGroup(name: "Recovery", subcommands: [Forget.self, Form.self, Brake.self]),
+            CommandGroup(
+                name: "Security",
+                subcommands: [UserCommand.self, TokenCommand.self, GatewayKeyCommand.self, KeyRingCommand.self]
+            ),
+            CommandGroup(name: "Migration", subcommands: [BridgeCommand.self]),
+            CommandGroup(name: "Other", subcommands: [ManualCommand.self, Completion.self, VersionView.self]),
+        ]
+    }
 
     package init() {}
 }
