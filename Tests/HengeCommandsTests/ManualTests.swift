@@ -60,6 +60,18 @@ import Testing
         }
     }
 
+    @Test func `the help lists every command once, the common ones first`() async {
+        let recorder = Recorder()
+        await run("--help", recorder.context(), expecting: 0)
+        let lines = recorder.output.split(separator: "\n").drop { !$0.hasSuffix("SUBCOMMANDS:") }
+        #expect(lines.first == "COMMON SUBCOMMANDS:")
+        let listed: [String] = lines.filter { $0.hasPrefix("  ") && $0.dropFirst(2).first?.isLowercase == true }
+            .map { line in String(line.dropFirst(2).prefix { $0 != " " && $0 != "," }) }
+        #expect(listed == Henge.configuration.subcommands.map { $0._commandName })
+        #expect(listed.count == Set(listed).count)
+        #expect(listed.starts(with: ["serve", "gateway", "app", "status"]))
+    }
+
     @Test func `every command states its name`() {
         for command in Henge.configuration.subcommands.flatMap({ [$0] + $0.configuration.subcommands }) {
             #expect(command.configuration.commandName != nil, "\(command)")
@@ -110,6 +122,17 @@ import Testing
                 "\(setting.key)"
             )
         }
+    }
+
+    @Test func `the manual states a gateway's default where it is not a node's`() throws {
+        let host = HostFacts(name: "n1", processors: 7, isRoot: true)
+        let (node, gateway) = (NodeSettings(host: host), NodeSettings(host: host, isGateway: true))
+        for setting in SettingsTable.gateway where setting.show(node) != setting.show(gateway) {
+            #expect(setting.computedDefaults?.contains("For a gateway: ") == true, "\(setting.key)")
+        }
+        let workers = "up to 4. For a gateway: \(gateway.workers)"
+        #expect(MarkdownPage.configuration.text.contains(workers + " | "))
+        #expect(try text("henge.toml.5").contains(workers + "."))
     }
 
     @Test func `a setting is documented as reloadable exactly if a reload applies it`() throws {

@@ -61,13 +61,15 @@ package struct Setting: Sendable {
     package let reload: Reload
     /// How a node's default is chosen, if it depends on the host or on other settings.
     package let computedDefault: String?
+    /// A gateway's default, if `computedDefault` does not apply to gateways.
+    package let gatewayDefault: String?
     private let summary: String
     /// The text for `henge gateway --help`.
     package let gatewayHelp: String
 
     /// - Parameters:
     ///   - help: without what the other arguments say already.
-    ///   - gatewayHelp: where `help` does not fit a gateway. With `computedDefault`, it must state the gateway's default.
+    ///   - gatewayHelp: where `help` does not fit a gateway.
     init(
         _ key: String,
         _ flag: String,
@@ -78,11 +80,13 @@ package struct Setting: Sendable {
         reload: Reload = .nothing,
         help: String,
         gatewayHelp: String? = nil,
-        computedDefault: String? = nil
+        computedDefault: String? = nil,
+        gatewayDefault: String? = nil
     ) {
         (self.key, self.flag, self.field) = (key, flag, field)
         (self.group, self.roles, self.scope, self.reload) = (group, roles, scope, reload)
-        (summary, self.gatewayHelp, self.computedDefault) = (help, gatewayHelp ?? help, computedDefault)
+        (summary, self.gatewayHelp) = (help, gatewayHelp ?? help)
+        (self.computedDefault, self.gatewayDefault) = (computedDefault, gatewayDefault)
     }
 
     package var kind: Kind { field.kind }

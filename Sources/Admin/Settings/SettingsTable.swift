@@ -23,7 +23,7 @@ package enum SettingsTable {
             .text(\.name, "NAME"),
             group: .common,
             help: "node name, unique in the cluster",
-            gatewayHelp: "name of the gateway in its log and metrics (default: the host name up to the first dot)",
+            gatewayHelp: "name of the gateway in its log and metrics",
             computedDefault: "the host name up to the first dot"
         ),
         Setting(
@@ -37,12 +37,13 @@ package enum SettingsTable {
                 """,
             gatewayHelp: """
                 directory in which a stop saves the failed deletes that are still to be carried out; each gateway needs \
-                its own (default: as for a node with the name 'gateway-NAME-ADMINPORT')
+                its own
                 """,
             computedDefault: """
                 '$STATE_DIRECTORY' under systemd, '/var/lib/henge/NAME' for root, otherwise \
                 '$XDG_STATE_HOME/henge/NAME' or '~/.local/state/henge/NAME'
-                """
+                """,
+            gatewayDefault: "as for a node with the name 'gateway-NAME-ADMINPORT'"
         ),
         Setting(
             "workers",
@@ -51,11 +52,12 @@ package enum SettingsTable {
             group: .operation,
             roles: [.node, .gateway],
             help: "number of worker threads, 1 to 256",
-            gatewayHelp: "number of worker threads, each with a connection to every node (default: 1)",
+            gatewayHelp: "number of worker threads, each with a connection to every node",
             computedDefault: """
                 the number of processors, within the CPU affinity and the cgroup's quota; at most one per 64 MiB of memory, \
                 or below 256 MiB one per 16 MiB, up to 4
-                """
+                """,
+            gatewayDefault: "1"
         ),
         Setting(
             "zone",
@@ -945,10 +947,10 @@ package enum SettingsTable {
                 token
                 """,
             gatewayHelp: """
-                path of an admin unix socket, which 'henge restart' and 'henge reload' can use without a token \
-                (default: 'admin.sock' in '$RUNTIME_DIRECTORY' under systemd, otherwise none)
+                path of an admin unix socket, which 'henge restart' and 'henge reload' can use without a token
                 """,
-            computedDefault: "'admin.sock' in '$RUNTIME_DIRECTORY' under systemd, otherwise in the data directory"
+            computedDefault: "'admin.sock' in '$RUNTIME_DIRECTORY' under systemd, otherwise in the data directory",
+            gatewayDefault: "'admin.sock' in '$RUNTIME_DIRECTORY' under systemd, otherwise none"
         ),
         Setting(
             "admin.tokens-file",

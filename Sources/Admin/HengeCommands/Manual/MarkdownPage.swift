@@ -109,7 +109,7 @@ enum MarkdownPage: String, CaseIterable, ExpressibleByArgument {
     }
 
     private static func cells(of setting: Setting) -> [String] {
-        var value = Markdown.inline(setting.computedDefault ?? "depends on the host")
+        var value = Markdown.inline(setting.computedDefaults ?? "depends on the host")
         if let fixed = setting.fixedDefault { value = fixed == "\"\"" ? "not set" : Markdown.code(fixed) }
         let reload: String
         switch setting.reload {

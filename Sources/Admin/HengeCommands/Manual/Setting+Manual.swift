@@ -11,7 +11,13 @@ extension Setting {
     var nodeFlagHelp: String { help + note(default: computedDefault ?? flagValue(in: .example)) }
 
     var gatewayFlagHelp: String {
-        computedDefault == nil ? gatewayHelp + note(default: flagValue(in: Self.gatewayDefaults)) : gatewayHelp
+        gatewayHelp + note(default: gatewayDefault ?? computedDefault ?? flagValue(in: Self.gatewayDefaults))
+    }
+
+    /// `computedDefault` for the manual, which describes gateways too.
+    var computedDefaults: String? {
+        guard let computedDefault, let gatewayDefault else { return computedDefault }
+        return "\(computedDefault). For a gateway: \(gatewayDefault)"
     }
 
     /// A default without TOML's quotes and brackets. Empty if it is unset, or if the flag takes no value.
@@ -27,7 +33,7 @@ extension Setting {
     /// The help text followed by all other facts, for the man page.
     var paragraph: String {
         var sentences = [ManualText.sentence(help)]
-        if let computedDefault { sentences.append("Default: \(computedDefault).") }
+        if let computedDefaults { sentences.append("Default: \(computedDefaults).") }
         switch reload {
         case .nothing: break
         case .value: sentences.append("Reloadable.")
