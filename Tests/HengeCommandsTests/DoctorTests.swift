@@ -33,10 +33,9 @@ import Testing
             await run("doctor -n \(address)", recorder.context(), expecting: 0)
             #expect(
                 recorder.output == """
-                    from node n1   settings replicas=1
+                    all checks passed, as seen from n1
                     MEMBER  ADDRESS         STATE  UDP  TCP  CLOCK  SETTINGS
                     n2      10.0.0.2:11212  alive  ok   ok   +3 ms  match
-                    all checks passed
 
                     """
             )
@@ -49,8 +48,15 @@ import Testing
         try await serving(ScriptedNode([cluster("n1", [])], doctorCheck: report)) { address, _ in
             let recorder = Recorder()
             await run("doctor -n \(address)", recorder.context(), expecting: 0)
-            expect(recorder.output, mentions: "warning: slow disk on n2 … passed … warnings")
+            #expect(recorder.output == "all checks passed with 1 warning, as seen from n1\nwarning: slow disk on n2\n")
         }
+    }
+
+    @Test func `the first line counts problems and warnings`() {
+        let finding = DoctorReport.Finding(check: "udp", member: nil, text: "open UDP")
+        var report = DoctorReport(node: "n1", settings: "", members: [], findings: [finding, finding])
+        report.warnings = ["slow disk on n1", "slow disk on n2", "slow disk on n3"]
+        #expect(DoctorText.render(report).hasPrefix("found 2 problems and 3 warnings, as seen from n1\n"))
     }
 
     @Test func `each finding is one line, and doctor exits with 3`() async throws {
@@ -68,7 +74,7 @@ import Testing
             await run("doctor -n \(address)", recorder.context(), expecting: 3)
             #expect(
                 recorder.output == """
-                    from node n1   settings replicas=1
+                    found 1 problem, as seen from n1
                     MEMBER  ADDRESS         STATE  UDP                TCP           CLOCK      SETTINGS
                     n2      10.0.0.2:11212  alive  out failed, in ok  ok            -3600.0 s  match
                     n?3     10.0.0.2:11212  alive  ok                 out ok, in ?  ?          ?

@@ -20,6 +20,53 @@ import Testing
         }
     }
 
+    private var healthy: ClusterStatus {
+        var status = cluster("n1", [member("n1"), member("n2")])
+        (status.clusterId, status.clusterVersion) = (HexHash(0xabc), 7)
+        return status
+    }
+
+    @Test func `a healthy status has no hash, id, version or slice counts unless it is wide`() {
+        #expect(
+            healthy.text() == """
+                ok: all well
+                cluster prod   2 nodes up   replicas 1
+                NODE  STATE  PRIMARY  STORED  ITEMS    MEMORY
+                n1 *  up     8,192    16,384  158,214  842M/2.0G
+                n2    up     8,192    16,384  158,214  842M/2.0G
+
+                """
+        )
+        for fact in ["partition safe", "ring 7f3c9a41", "id 0000000000000abc", "cluster version 7", "slices 16,384"] {
+            #expect(healthy.text(isWide: true).contains(fact), "\(fact)")
+        }
+    }
+
+    @Test(arguments: [
+        (HealthReport.Level.changing, false), (.atRisk, false), (.degraded, true), (.down, true),
+    ])
+    func `the ring hash and the cluster id are shown while requests fail`(_ level: HealthReport.Level, _ shown: Bool) {
+        var status = healthy.judged(level)
+        #expect(status.text().contains("ring 7f3c9a41   id 0000000000000abc") == shown)
+        status.clusterId = nil
+        #expect(!status.text().contains("ring 7f3c9a41"))
+    }
+
+    @Test func `slice counts are shown if any slice is out of place`() {
+        let counts: [WritableKeyPath<SliceCounts, Int>] = [\.moving, \.short, \.unavailable]
+        for count in counts {
+            var status = healthy
+            status.ring.slices[keyPath: count] = 1
+            #expect(status.text().contains("\nslices 16,384   rebalancing "))
+        }
+    }
+
+    @Test func `the partition policy is shown if it allows a split brain`() {
+        var status = healthy
+        status.partition = "available"
+        #expect(status.text().contains("replicas 1   partition available\n"))
+    }
+
     @Test func `long names and sentences fit any terminal`() {
         let name = String(repeating: "cache-", count: 10)
         var status = cluster(name + "1", [member(name + "1"), member(name + "2", .up, .down)], name: name)
@@ -50,7 +97,7 @@ import Testing
         let status = cluster("n1", (1...40).map { member("n\($0)", .up, $0 == 40 ? .down : .alive) })
         let lines = StatusText(status: status, now: sampleNow, columns: 80).lines(rowsMax: 23).map(\.text)
         #expect(lines.count == 23 && lines[3].hasPrefix("n40   down"))
-        expect(lines[21], mentions: "22 more … 22 up … 'henge status -o wide'")
+        expect(lines[22], mentions: "21 more … 21 up … 'henge status -o wide'")
     }
 
     @Test func `a warning does not repeat the cause and the action`() {

@@ -23,7 +23,7 @@ import Testing
         #expect(
             status.text() == """
                 changing: n3 is draining: 62 %
-                cluster prod   2 nodes up   replicas 1   partition safe   ring 7f3c9a41
+                cluster prod   2 nodes up   replicas 1
                 NODE  STATE     PRIMARY  STORED  ITEMS    MEMORY
                 n1 *  up        8,192    16,384  158,214  842M/2.0G
                 n2    up        8,192    16,384  158,214  842M/2.0G

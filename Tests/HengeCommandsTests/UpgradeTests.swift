@@ -45,21 +45,21 @@ import Testing
         }
     }
 
-    @Test func `status shows id, version, warnings and a blocked upgrade, and exits with 0`() async throws {
+    @Test func `status shows the version, warnings and a blocked upgrade, and exits with 0`() async throws {
         var status = cluster("n1", [member("n1")])
-        (status.clusterId, status.clusterVersion, status.warnings) = (HexHash(0xabc), 1, ["slow disk on n2"])
+        (status.clusterVersion, status.warnings) = (1, ["slow disk on n2"])
         status.upgrade = UpgradeReport(clusterVersion: 1, supportedVersion: 2, pending: true, blockers: ["n3 is down"])
         try await serving(ScriptedNode([status])) { address, _ in
             let recorder = Recorder()
             #expect(await run("status --strict -n \(address)", recorder.context()) == 0)
             for part in [
-                "id 0000000000000abc", "cluster version 1", "\nwarning: slow disk on n2\n",
+                "   cluster version 1\n", "\nwarning: slow disk on n2\n",
                 "\nupgrade to cluster version 2 is blocked: n3 is down\n",
             ] {
                 #expect(recorder.output.contains(part))
             }
         }
         status.upgrade = UpgradeReport(clusterVersion: 2, supportedVersion: 2, pending: false)
-        #expect(!status.text().contains("upgrade"))
+        #expect(!status.text().contains("upgrade") && !status.text().contains("version"))
     }
 }

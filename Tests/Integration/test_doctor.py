@@ -65,7 +65,7 @@ class DoctorTest(NetworkTest):
             self.assert_found(cluster, name)
         shown = cluster.run("doctor", via="n1")
         self.assertEqual(shown.returncode, WELL)
-        self.assertIn("all checks passed", shown.stdout)
+        self.assertRegex(shown.stdout, r"\Aall checks passed.*, as seen from n1\n")
 
         cluster.network.cut("n1", "n3", "udp")
         report = self.assert_found(cluster, "n1", ("udp", "n3"))

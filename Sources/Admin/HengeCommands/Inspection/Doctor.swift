@@ -7,6 +7,8 @@ struct Doctor: ContextCommand {
         commandName: "doctor",
         abstract: "Check connectivity, clocks and settings between members, and suggest fixes.",
         discussion: """
+            The first line says whether all checks passed, or how many problems were found.
+
             The contacted node runs these checks against every other member, within one second: UDP in both \
             directions, TCP in both directions, round-trip times, wall-clock skew, and the settings and files that must match. It also checks its \
             seeds, even if it has not joined a cluster yet. It then tests TCP between every pair of members, with \
@@ -49,9 +51,9 @@ struct Doctor: ContextCommand {
 
 /// `henge doctor` as text.
 enum DoctorText {
-    /// A table of the members, and a line for each finding.
+    /// The result, a table of the members, and a line for each finding and warning.
     static func render(_ report: DoctorReport) -> String {
-        var text = "from node \(PlainText.safe(report.node))   settings \(PlainText.safe(report.settings))\n"
+        var text = "\(result(of: report)), as seen from \(PlainText.safe(report.node))\n"
         if !report.members.isEmpty {
             var table = TextTable(["MEMBER", "ADDRESS", "STATE", "UDP", "TCP", "CLOCK", "SETTINGS"])
             for member in report.members {
@@ -69,8 +71,16 @@ enum DoctorText {
         }
         for warning in report.warnings ?? [] { text += "warning: \(PlainText.safe(warning))\n" }
         for gap in report.withoutLocalReads ?? [] { text += PlainText.safe(gap.summary) + "\n" }
-        guard report.findings.isEmpty else { return text }
-        return text + "all checks passed" + (report.warnings?.isEmpty == false ? ", with warnings\n" : "\n")
+        return text
+    }
+
+    /// `all checks passed`, `found 2 problems and 1 warning`.
+    private static func result(of report: DoctorReport) -> String {
+        func counted(_ count: Int, _ noun: String) -> String { count == 1 ? "1 \(noun)" : "\(count) \(noun)s" }
+        let warningCount = report.warnings?.count ?? 0
+        let warnings = counted(warningCount, "warning")
+        if report.findings.isEmpty { return "all checks passed" + (warningCount == 0 ? "" : " with \(warnings)") }
+        return "found \(counted(report.findings.count, "problem"))" + (warningCount == 0 ? "" : " and \(warnings)")
     }
 
     /// `ok`, or each direction that is not.

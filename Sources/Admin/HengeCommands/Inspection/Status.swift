@@ -5,7 +5,7 @@ import ArgumentParser
 struct Status: ContextCommand {
     enum Form: String, ExpressibleByArgument, CaseIterable {
         case table
-        /// With addresses, zones, weights and round-trip times.
+        /// With every fact, and with addresses, zones, weights and round-trip times.
         case wide
         case json
         /// The members, for scripts.
@@ -22,6 +22,11 @@ struct Status: ContextCommand {
 
             PRIMARY is the number of slices for which a node is the primary. STORED is the number of slices it \
             stores, as primary or as replica. With -o wide, RTT is the round-trip time from the contacted node.
+
+            Some facts appear only when they matter: the slice counts while slices are rebalancing, under-replicated or \
+            unavailable; the cluster version while an upgrade is pending; the partition policy if it is 'available'; \
+            and the ring's hash and the cluster's id while the health is 'degraded' or 'down'. Nodes that agree on the \
+            members show the same hash and id. With -o wide, all of these facts are always shown.
 
             Exits with 3 if the health is 'degraded' or 'down'. If the node reports no health that this release \
             knows, exits with 3 unless the node is ready and all slices are available. Warnings and a pending upgrade \

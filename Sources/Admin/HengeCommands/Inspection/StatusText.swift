@@ -11,7 +11,7 @@ struct StatusText {
     /// Milliseconds since 1970.
     let now: UInt64
     let columns: Int
-    /// Adds addresses, zones, weights and round-trip times, and never truncates the table.
+    /// Shows every fact, adds addresses, zones, weights and round-trip times, and never truncates the table.
     var isWide = false
 
     /// The health, a line for each member, the slices and the tasks. If rows run out, members that are up are omitted.
@@ -41,12 +41,19 @@ struct StatusText {
             guard let prefixes, !prefixes.isEmpty else { return nil }
             return title + " " + PlainText.shortened(prefixes.joined(separator: ","), to: 60)
         }
+        // While requests fail, operators compare the answers of several nodes.
+        let isFailing = status.clusterId != nil && (status.level == .degraded || status.level == .down)
+        let showsIdentity = isWide || isFailing
+        let showsPartition = isWide || status.partition == "available"
+        let showsVersion = isWide || status.upgrade?.pending == true
         let facts: [String?] = [
             "cluster \(status.cluster)", Self.nodesUp(status),
             status.gateways.map { $0 == 1 ? "1 gateway" : "\($0) gateways" },
             status.$replicas.map { "replicas \($0)" },
-            "partition \(status.partition)", "ring \(status.ring.hash.description.prefix(8))",
-            status.clusterId.map { "id \($0)" }, status.clusterVersion.map { "cluster version \($0)" },
+            showsPartition ? "partition \(status.partition)" : nil,
+            showsIdentity ? "ring \(status.ring.hash.description.prefix(8))" : nil,
+            showsIdentity ? status.clusterId.map { "id \($0)" } : nil,
+            showsVersion ? status.clusterVersion.map { "cluster version \($0)" } : nil,
             fact("cache-aside", prefixes: status.cacheAside?.prefixes),
             fact("observing", prefixes: status.cacheAside?.observed),
         ]
@@ -77,12 +84,18 @@ struct StatusText {
         return table.lines(columns: isWide ? .max : columns)
     }
 
-    private func foot(warningsMax: Int = .max) -> [Line] {
+    /// Empty while every slice is in place, unless the output is wide.
+    private var sliceCounts: [Line] {
         let slices = status.ring.slices
+        guard isWide || slices.moving > 0 || slices.short > 0 || slices.unavailable > 0 else { return [] }
         let facts = [
             "slices \(Readable.count(slices.total))", "rebalancing \(Readable.count(slices.moving))",
             "under-replicated \(Readable.count(slices.short))", "unavailable \(Readable.count(slices.unavailable))",
         ]
+        return Line.facts(facts, columns: columns)
+    }
+
+    private func foot(warningsMax: Int = .max) -> [Line] {
         var notes = status.ring.brake.map { ["rebalance paused: " + Self.rebalancePauseText($0)] } ?? []
         var warnings = status.members.filter(\.diskFailed).map {
             "\($0.name): cannot write the cluster log to disk; the node does not vote until it can"
@@ -96,7 +109,7 @@ struct StatusText {
         if let outage = status.lastOutage, outage.flushed { notes.append(outage.summary) }
         if let upgrade = status.upgrade.flatMap(UpgradeText.summary) { notes.append(upgrade) }
         if !status.ready { notes.append("\(status.node) is not ready to serve") }
-        return Line.facts(facts, columns: columns) + notes.flatMap { Line.sentence($0, columns: columns) }
+        return sliceCounts + notes.flatMap { Line.sentence($0, columns: columns) }
             + status.tasks.flatMap { TaskText.summary($0, now: now, columns: columns) }
     }
 
