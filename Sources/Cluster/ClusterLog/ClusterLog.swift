@@ -165,9 +165,9 @@ package struct ClusterLog: ~Copyable, Sendable {
     /// Sets the nodes that have left or were forgotten.
     package mutating func note(departed: [NodeID]) { voterWatch.note(departed: departed) }
 
-    /// Call this if the previous process left a branch, and ended before this log recorded the slices that it wrote there.
-    package mutating func reportAllSlicesAsWritten() {
-        registration.reportAllSlicesAsWritten(sliceCount: applied.table.sliceCount)
+    /// Reports the slices of a branch that this node has left, if a restart or a fork has interrupted that report.
+    package mutating func report(written: [Range<Int>], lost: BranchLosses = BranchLosses()) {
+        registration.report(written: written, lost: lost)
     }
 
     /// Passes on the `silentVoters` of the log that this one was forked from. They have had their time to answer.

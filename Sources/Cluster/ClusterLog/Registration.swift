@@ -26,8 +26,9 @@ struct Registration: Sendable {
         nextProposal = now
     }
 
-    mutating func reportAllSlicesAsWritten(sliceCount: Int) {
-        arrival = Arrival(contact: nil, branch: 0, emptied: [0..<sliceCount])
+    mutating func report(written: [Range<Int>], lost: BranchLosses) {
+        arrival = Arrival(contact: nil, branch: 0, emptied: written)
+        arrival?.lost = lost
     }
 
     /// Skips the wait for a retry, because the last proposal is probably lost.

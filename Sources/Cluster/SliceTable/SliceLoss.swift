@@ -51,7 +51,10 @@ extension SliceTable {
         let areThere = nodeGenerations.nodes.indices.map { isThere(nodeGeneration(in: NodeSlot($0))) }
         func isLost(_ row: SliceRow) -> Bool { row.lostIndex > index && !beginnings.contains(row.lostIndex) }
         var losses = BranchLosses()
+        let hasReports = !branches.returned.isEmpty && rules.passesOnReports
         losses.ended = groupSlices { row in
+            // A report from a third branch may have emptied the slice. No node remembers the writes that it stood for.
+            if hasReports, row.emptyIndex > index || row.inSync.isEmpty { return SlotSet() }
             guard isLost(row) else { return nil }
             // After an earlier empty start, the last replica does not know the writes from before it.
             let isFirst = row.emptyIndex <= index || row.emptyIndex > row.lostIndex

@@ -12,6 +12,8 @@ package struct SliceRules: RuleSet {
     package var decidesBeforeRelease = true
     /// If the next primary is fenced before it serves, the slice returns to the previous one.
     package var returnsToPrevious = true
+    /// A branch that ends also reports the slices that it has emptied for a third branch.
+    package var passesOnReports = true
     /// An entry has no effect if the slice has changed since its sender knew it.
     package var checksRevision = true
     /// A new primary serves only when the leases of earlier ones have expired.

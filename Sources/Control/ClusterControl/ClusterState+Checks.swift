@@ -13,6 +13,9 @@ extension ClusterState {
     /// It is equal on nodes that follow one log, and 0 without a log.
     package var logIdentity: UInt64 { log.table.branches.branchID }
 
+    /// Whether this node has the other side's log after a split, but has not yet applied its own report there.
+    package var isReportingWrites: Bool { log.arrival?.emptied != nil && log.appliedIndex > 0 }
+
     package var appliedLogIndex: UInt64 { log.table.appliedIndex }
     package var partitionPolicy: PartitionPolicy { partition }
     /// Dead members count.

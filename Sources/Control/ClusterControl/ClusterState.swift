@@ -60,7 +60,7 @@ package struct ClusterState: ~Copyable {
             now: now,
             randomSeed: randomSeed
         )
-        if memory.hasUnreportedWrites { local.log.reportAllSlicesAsWritten() }
+        if memory.hasUnreportedWrites { local.log.report(written: [0..<Slice.count]) }
         let (profile, voters) = (local.log.newestProfile, local.log.raft.newestVoters.all)
         let clusterID = local.log.table.clusterID ?? memory.clusterID
         localLog = consume local

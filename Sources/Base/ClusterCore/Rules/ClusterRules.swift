@@ -34,6 +34,8 @@ package struct ClusterRules: RuleSet {
     package var forksRememberAbsentMembers = true
     /// Of two sides of a split, the one that took writes continues.
     package var writingSideWins = true
+    /// A node that forks the log before it has applied its report from an earlier fork makes that report in the new fork.
+    package var forksKeepReports = true
     /// The leader finalizes an upgrade only if every member supports it.
     package var finalizeAwaitsMembers = true
     /// A pause during which the monotonic clock stopped voids the lease.

@@ -133,10 +133,17 @@ struct LocalLog: ~Copyable {
     /// Starts the new log. Proposals for the old one are dropped.
     mutating func finishReplacement(nodeGeneration: NodeGeneration, now: Instant, randomSeed: UInt64) {
         guard let new = replacement.take() else { preconditionFailure("log \(number) is not being replaced") }
-        let silentVoters = log.silentVoters
+        let (silentVoters, unfinished) = (log.silentVoters, log.arrival)
         log = Self.log(nodeGeneration, new.stored, new.arrival, configuration, now, randomSeed)
         (runningNumber, seenIndex) = (number, nil)
         log.skipInquiry(of: silentVoters)
+        // The report also ends this generation, which must not write in the fork: the other side may still apply the first
+        // report, and accepts only one for each generation.
+        if new.arrival == nil, let unfinished, let written = unfinished.emptied,
+            configuration.clusterRules.forksKeepReports
+        {
+            log.report(written: written, lost: unfinished.lost)
+        }
         proposals = ProposalBook(configuration)
         deferred = DeferredProposals()
     }

@@ -115,6 +115,13 @@ extension World {
         fail("DISCARDED: the side of \(nodes[index].name) did not continue after the split")
     }
 
+    /// Runs until the node is about to report what it wrote on its side of a split. Fails after `limit` milliseconds.
+    func awaitReport(_ index: Int, within limit: UInt64) {
+        if !run(atMostMilliseconds: limit, until: { nodes[index].process?.control.cluster.isReportingWrites == true }) {
+            fail(.liveness, "\(nodes[index].name) has not left its side of the split after \(limit) ms")
+        }
+    }
+
     /// Clients reconnect, and from now on only to these machines; to any if there are none.
     func moveClients(to indices: [Int]) {
         log("clients connect to \(indices.isEmpty ? "any node" : "\(indices.map { nodes[$0].name })")")

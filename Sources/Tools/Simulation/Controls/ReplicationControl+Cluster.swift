@@ -137,6 +137,24 @@ extension ReplicationControl {
                 "nodes=2 partition=available seed=2; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000;"
                 + " expectContinued n2"
         ),
+        ReplicationControl(
+            "forksKeepReports",
+            NodeRules(cluster: .without(\.forksKeepReports)),
+            breaks: .nothingStale,
+            in:
+                "nodes=2 keys=200 partition=available; run 500; cut n1 n2; run 7000; moveClients n2; run 1000; heal;"
+                + " awaitReport n1 5000; pause n2; moveClients n1; run 6000; stopWrites; resume n2; settle 60000; run 1000"
+        ),
+        ReplicationControl(
+            "passesOnReports",
+            NodeRules(slices: .without(\.passesOnReports)),
+            breaks: .nothingStale,
+            in:
+                "nodes=7 replicas=2 keys=600 partition=available; run 2500; moveClients n1;"
+                + " partition n1 n2 n3 n4 | n5 n6 n7; partition n5 n6 | n7; run 9000; moveClients n7; run 500;"
+                + " moveClients n5; run 700; moveClients n1; run 300; stopWrites; heal; partition n1 n2 n3 n4 | n5 n6 n7;"
+                + " run 5000; heal; settle 60000; run 4000"
+        ),
         // The old program restarts last, so that a new one leads.
         ReplicationControl(
             "finalizeAwaitsMembers",

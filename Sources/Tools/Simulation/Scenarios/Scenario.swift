@@ -137,6 +137,8 @@ package struct Scenario: Sendable {
         case slowThread(UInt64, [Int])
         /// Within so many milliseconds every slice takes writes.
         case awaitWrites(UInt64)
+        /// Within so many milliseconds, the node has left its side of a split and begins to report what it wrote there.
+        case awaitReport(Int, UInt64)
         /// The wall clock jumps to so many milliseconds ahead; 0 corrects it.
         case setClock(Int, Int64)
         /// Both clocks run faster by so many thousandths.
@@ -500,6 +502,7 @@ extension Scenario {
         case .addCluster(let count): world.addCluster(of: count)
         case .restart(let index): world.restart(index)
         case .awaitSuccessor(let index, let limit): world.awaitSuccessor(index, within: limit)
+        case .awaitReport(let index, let limit): world.awaitReport(index, within: limit)
         case .saveOnStop: world.saveOnStop()
         case .loseSavedStore(let index): world.loseSavedStore(index)
         case .limitSavedStore(let index, let percent): world.limitSavedStore(index, percent: percent)

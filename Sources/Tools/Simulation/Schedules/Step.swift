@@ -18,7 +18,7 @@ extension Scenario.Step {
         case flushPrefix, clientFlush, awaitSweep
         case awaitVoters, keepVoters, awaitRing, awaitMembers
         case sicken, awaitQuarantine, drainSick, expectLatency, linkRace
-        case slowThread, awaitWrites
+        case slowThread, awaitWrites, awaitReport
         case removeClones, allowSecondCluster, wipe, backUp, restore, clone, replaceMachine, freeze, expectNoLease
         case expectFenced, expectContinued, finalize, holdUpgrade, resumeUpgrade, cloneApart, setSeeds, moveClients
         case awaitService, keepLeases, bearLoad, watchResync, compareReplicas, compareReadItems, compareFrequencies
@@ -98,6 +98,7 @@ extension Scenario.Step {
         case .addCluster(let count): "addCluster \(count)"
         case .restart(let node): "restart \(name(node))"
         case .awaitSuccessor(let node, let limit): "awaitSuccessor \(name(node)) \(limit)"
+        case .awaitReport(let node, let limit): "awaitReport \(name(node)) \(limit)"
         case .saveOnStop: "saveOnStop"
         case .loseSavedStore(let node): "loseSavedStore \(name(node))"
         case .limitSavedStore(let node, let percent): "limitSavedStore \(name(node)) \(percent)"
@@ -231,6 +232,7 @@ extension Scenario.Step {
         case .addCluster: self = .addCluster(Int(try words.number("a number of nodes", in: 1...8)))
         case .restart: self = .restart(try words.node())
         case .awaitSuccessor: self = .awaitSuccessor(try words.node(), try words.number("a time"))
+        case .awaitReport: self = .awaitReport(try words.node(), try words.number("a time"))
         case .saveOnStop: self = .saveOnStop
         case .loseSavedStore: self = .loseSavedStore(try words.node())
         case .limitSavedStore:
@@ -325,6 +327,7 @@ extension Scenario.Step {
             .compareReadItems(let node), .compareSurplus(let node),
             .finalize(let node), .holdUpgrade(let node), .resumeUpgrade(let node), .setClock(let node, _),
             .slewClock(let node, _), .install(let node, _), .restart(let node), .awaitSuccessor(let node, _),
+            .awaitReport(let node, _),
             .loseSavedStore(let node), .backUpDisk(let node), .restoreDisk(let node), .expectRecovered(let node):
             [node]
         case .partition(let left, let right): left + right
@@ -398,7 +401,7 @@ extension Scenario.Step {
         case .resume, .undrain, .forget, .resumeRebalancing, .awaitEnd, .awaitReady, .awaitSuccessor, .loseSavedStore,
             .limitSavedStore, .removeClones, .install, .finalize, .holdUpgrade, .resumeUpgrade, .setReplicas,
             .setPartition, .setFenceDelay, .expectNoLease, .watchResync, .awaitVersion, .awaitReplicas,
-            .awaitQuarantine, .drainSick, .expectLatency:
+            .awaitQuarantine, .awaitReport, .drainSick, .expectLatency:
             .auxiliary
         case .awaitVoters, .keepVoters, .awaitRing, .awaitMembers, .awaitWrites: .none
         case .reserve, .flood, .checkReservations: .none
