@@ -1,4 +1,4 @@
-"""The Debian package on clean machines, set up with the unchanged commands of docs/install.md."""
+"""The Debian package on clean machines, set up with the unchanged commands of docs/install.md and docs/by-hand.md."""
 
 from __future__ import annotations
 
@@ -23,16 +23,11 @@ from harness.checker import Checker
 from machines import NETWORK, Machine, Wire, clean_debian, start_three_nodes
 from support import ClusterTest, reports
 
-INSTALL = "docs/install.md"
-# The sections of that page whose commands the tests below run.
-HEADINGS = (
-    "Set up by hand",
-    "Check the installation",
-    "Run under systemd",
-    "Run several nodes on one machine",
-    "Build the package",
-)
-BY_HAND, CHECK, SYSTEMD, SEVERAL_NODES, BUILD = HEADINGS
+INSTALL, BY_HAND = "docs/install.md", "docs/by-hand.md"
+# The sections of those pages whose commands the tests below run.
+HEADINGS = CHECK, SYSTEMD, BUILD = ("Check the installation", "Run under systemd", "Build the package")
+BY_HAND_HEADINGS = ("Start three nodes", "Run several nodes on one machine", "Change settings")
+THREE_NODES, SEVERAL_NODES, CHANGE_SETTINGS = BY_HAND_HEADINGS
 PROGRAM_BYTES_MAX = 40 << 20
 # What the program may need of a Debian that has nothing else.
 LIBRARIES = {"libc6", "libstdc++6", "libgcc-s1", "libsystemd0", "libgcrypt20", "libssl3", "liblz4-1", "zlib1g"}
@@ -50,10 +45,13 @@ class InstallPageTest(ClusterTest):
     def test_every_block_of_the_install_page_is_run_by_a_test(self) -> None:
         headings = (*test_release.HEADINGS, *test_setup_hosts.HEADINGS, *HEADINGS, *test_containers.HEADINGS)
         tested = [(heading, "sh") for heading in headings]
-        self.assertEqual([(block.heading, block.language) for block in blocks(INSTALL)], tested)
+        self.assertCountEqual([(block.heading, block.language) for block in blocks(INSTALL)], tested)
         # An indented fence, as in a list, must not escape the comparison.
         fences = re.findall(r"^\s*(?:```|~~~)", (TOP / INSTALL).read_text(), re.M)
         self.assertEqual(len(fences), 2 * len(tested))
+
+    def test_every_shell_block_of_the_page_on_hand_written_files_is_run_by_a_test(self) -> None:
+        self.assertEqual(tuple(block.heading for block in blocks(BY_HAND) if block.language == "sh"), BY_HAND_HEADINGS)
 
 
 class PackageTest(ClusterTest):
@@ -220,7 +218,7 @@ class PackageTest(ClusterTest):
         (machine,) = self.machines("shared")
         shutil.copy(self.packages[0], machine.root / "root")
         self.shell(machine, f"apt-get install -y ./{self.packages[0].name}")
-        self.shell(machine, commands(SEVERAL_NODES))
+        self.shell(machine, commands(SEVERAL_NODES, BY_HAND))
         names = self.shell(machine, "henge status --names -n unix:/run/henge/n3/admin.sock")
         self.assertEqual(sorted(names.split()), ["n1", "n2", "n3"])
 
@@ -238,7 +236,7 @@ class PackageTest(ClusterTest):
             for file in (tree / "cluster.key", *tree.glob(".build/debian/*.deb")):
                 shutil.copy(file, machine.root / "root")
         with concurrent.futures.ThreadPoolExecutor() as all_at_once:
-            for done in [all_at_once.submit(run, machine, commands(BY_HAND)) for machine in machines]:
+            for done in [all_at_once.submit(run, machine, commands(THREE_NODES, BY_HAND)) for machine in machines]:
                 done.result()
         keyring = json.loads(run(machines[0], "henge keyring list -o json"))
         self.assertEqual(len(keyring["keys"]), 1)
@@ -251,7 +249,7 @@ class PackageTest(ClusterTest):
         keys = [f"package:{index}" for index in range(20_000)]
         checker = Checker(keys)
         load.fill(checker, addresses, keys, seed=support.seed)
-        change = "".join(commands(heading, "docs/operations.md") for heading in ("Change settings", "Restart a node"))
+        change = commands(CHANGE_SETTINGS, BY_HAND) + commands("Restart a node", "docs/operations.md")
         with load.Load(
             addresses, keys, checker, seed=support.seed, libraries=support.BOTH, mix=load.Mix(sets=0.1, deletes=0.0)
         ) as running:

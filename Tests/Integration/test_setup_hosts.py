@@ -77,7 +77,7 @@ class HostsTest(ClusterTest):
         found = applications(said)[name]
         found["gateway"] = f"unix:/run/henge-clients/{name}/{name}.client.sock"
         shutil.copy(TOP / "Tests/Integration/clients/application.py", machine.root / "srv")
-        command = [BOOT, "run", machine.directory, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+        command = [BOOT, "run", machine.directory, "setpriv", "--reuid=65534", "--regid=www-data", "--clear-groups"]
         command += ["/usr/bin/python3", "/srv/application.py", f"/etc/henge/{name}-ca.pem"]
         command += [found[field] for field in ("user", "password", "gateway", "servers")]
         process = self.enterContext(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
@@ -126,17 +126,18 @@ class HostsTest(ClusterTest):
             self.assertIn("the node serves", output)
         deliver("shop", web)
         # As sudo does for the user who runs the application.
-        set_up_shop = f"export SUDO_GID=65534\n{set_up_shop}"
-        self.shell(web, set_up_shop)
+        self.shell(web, "SUDO_GID=65534 henge setup shop.bundle")
         socket_file = "/run/henge-clients/shop/shop.client.sock"
         self.assertEqual(web.said("stat", "-c", "%U %g %a", socket_file), "henge 65534 660")
         self.assertIn("admin sockets", self.shell(web, "henge setup shop.bundle --socket-group henge", code=2))
         self.shell(web, "henge setup shop.bundle --socket-group 61002")
         self.assertEqual(web.said("stat", "-c", "%g", socket_file), "61002")
         # As at a boot.
-        self.shell(web, "henge setup shop.bundle --socket-group 65534; systemctl stop henge-gateway@shop")
+        self.shell(web, f"{set_up_shop}systemctl stop henge-gateway@shop")
         self.shell(web, "rm -r /run/henge-clients; systemd-tmpfiles --create --prefix /run/henge-clients")
-        self.shell(web, set_up_shop)
+        # Later runs keep the group.
+        self.shell(web, "SUDO_GID=65534 henge setup shop.bundle")
+        self.assertEqual(web.said("stat", "-c", "%G", socket_file), "www-data")
         for machine, file in ((caches[0], "cluster.key"), (caches[0], "node.pem"), (web, "gateway-shop.key")):
             self.assertEqual(machine.said("stat", "-c", "%U %G %a", f"/etc/henge/{file}"), "root henge 640")
         self.assertEqual(
@@ -215,7 +216,7 @@ class HostsTest(ClusterTest):
             shutil.copy(clouds[4].secret, each.secret)
         publish(1, 2, 3)
         self.on_all(caches[:3], user_data)
-        self.shell(web, f"cd henge-cluster; export SUDO_GID=65534\n{set_up_shop}")
+        self.shell(web, f"cd henge-cluster\n{set_up_shop}")
         # The application's TLS connection goes to a machine that stays.
         publish(2, 3)
         shop = self.start_application(web, "shop", said)
