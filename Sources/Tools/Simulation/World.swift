@@ -219,11 +219,12 @@ package final class World {
     }
 
     /// Runs until `condition` holds, checking every 50 ms. Returns false on a timeout.
-    func run(atMostMilliseconds limit: UInt64, until condition: () -> Bool) -> Bool {
+    func run(atMostMilliseconds limit: UInt64, checkingEvery interval: UInt64 = 50, until condition: () -> Bool) -> Bool
+    {
         let end = time + limit * 1_000_000
         while !condition() {
             if time >= end { return false }
-            run(milliseconds: 50)
+            run(milliseconds: interval)
         }
         return true
     }

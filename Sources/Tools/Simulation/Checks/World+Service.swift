@@ -117,7 +117,8 @@ extension World {
 
     /// Runs until the node is about to report what it wrote on its side of a split. Fails after `limit` milliseconds.
     func awaitReport(_ index: Int, within limit: UInt64) {
-        if !run(atMostMilliseconds: limit, until: { nodes[index].process?.control.cluster.isReportingWrites == true }) {
+        func isReporting() -> Bool { nodes[index].process?.control.cluster.isReportingWrites == true }
+        if !run(atMostMilliseconds: limit, checkingEvery: 1, until: isReporting) {
             fail(.liveness, "\(nodes[index].name) has not left its side of the split after \(limit) ms")
         }
     }

@@ -1,5 +1,6 @@
 import ClusterCore
 import Raft
+import SliceTable
 
 // The controls of the rules for cluster identity, recovery, clocks and upgrades.
 
