@@ -218,7 +218,7 @@ package final class World {
         time = end
     }
 
-    /// Runs until `condition` holds, checking every 50 ms. Returns false on a timeout.
+    /// Runs until `condition` holds, checking every `interval` milliseconds. Returns false on a timeout.
     func run(atMostMilliseconds limit: UInt64, checkingEvery interval: UInt64 = 50, until condition: () -> Bool) -> Bool
     {
         let end = time + limit * 1_000_000

@@ -143,7 +143,7 @@ extension ReplicationControl {
             NodeRules(cluster: .without(\.forksKeepReports)),
             breaks: .nothingStale,
             in:
-                "nodes=2 keys=200 partition=available; run 500; cut n1 n2; run 7000; moveClients n2; run 1000; heal;"
+                "nodes=2 keys=200 partition=available; run 500; cut n1 n2; run 1500; moveClients n2; run 6500; heal;"
                 + " awaitReport n1 5000; pause n2; moveClients n1; run 6000; stopWrites; resume n2; settle 60000; run 1000"
         ),
         ReplicationControl(
