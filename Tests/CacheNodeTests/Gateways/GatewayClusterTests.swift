@@ -26,6 +26,8 @@ import Testing
     /// The names that do not resolve to the address with their port.
     private var records: [UInt16: [UInt16]] = [:]
     private var reports: [Bool] = []
+    /// The nodes whose users the gateway has taken. Each sends its id as the level.
+    private var userSources: [UInt64] = []
 
     private static func address(_ port: UInt16) -> Endpoint { Endpoint(.v4(1), port: port) }
 
@@ -91,6 +93,7 @@ import Testing
             }
             if let node = nodes[called], node.behavior != .silent, !isAsked {
                 follower.connected(to: NodeID(high: 0, low: node.id), now: now, effects: &effects)
+                follower.receive(users: ApplicationList(), level: node.id, effects: &effects)
             } else if let node = nodes[called], [.serving, .withoutLease].contains(node.behavior) {
                 follower.receive(update(from: node), now: now, effects: &effects)
             } else if called != 0, nodes[called] == nil {
@@ -105,7 +108,10 @@ import Testing
                 case .disconnect: called = 0
                 case .send: isAsked = true
                 case .reportOtherCluster(_, let isFollowed): reports.append(isFollowed)
-                case .publish, .adjustClock, .report: break
+                case .adoptUsers(_, let level): userSources.append(level)
+                case .publish(let topology):
+                    #expect(topology.peers.count == 1 || !userSources.isEmpty, "the users come before the topology")
+                case .adjustClock, .report: break
                 }
             }
         }
@@ -119,6 +125,30 @@ import Testing
             ports.insert(called)
         }
         #expect(ports == [3, 4])
+    }
+
+    @Test(arguments: [Behavior.serving, .withoutLease])
+    private func `a gateway takes no users from a cluster that it ignores`(behavior: Behavior) {
+        nodes[3]?.behavior = behavior
+        for seed in 1...8 as ClosedRange<UInt64> { start(seeds: [1, 2, 3], seed: seed) }
+        #expect(followed == "a")
+        (nodes[1], nodes[2]) = (nil, nil)
+        run(milliseconds: 2000)
+        #expect(Set(userSources) == [1, 2])
+    }
+
+    @Test func `a gateway takes the users of a member without a lease, and of the cluster that it changes to`() {
+        nodes = [1: Node(id: 1, cluster: "a")]
+        start(seeds: [1])
+        nodes[1]?.behavior = .withoutLease
+        userSources = [0]
+        run(milliseconds: 500)
+        #expect(userSources.last == 1)
+        nodes = [:]
+        run(milliseconds: 20)
+        nodes = [1: Node(id: 3, cluster: "b")]
+        run(milliseconds: 1500)
+        #expect(followed == "b" && userSources.last == 3)
     }
 
     @Test(arguments: [Behavior.serving, .withoutLease])

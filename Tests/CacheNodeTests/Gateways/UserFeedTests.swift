@@ -55,6 +55,9 @@ import Testing
         kept.merge(ApplicationList(credentials: [Self.blog]))
         kept.follow(ApplicationList(credentials: [Self.shop], began: 900))
         #expect(kept.admitted.isEmpty, "a cluster that has begun anew does not know the blog")
+        kept.merge(ApplicationList(credentials: [Self.blog]))
+        kept.follow(first)
+        #expect(kept.admitted.isEmpty, "nor does the earlier cluster, when the gateway returns to it")
     }
 
     @Test func `a change waits for the links that confirm, and closes the others`() throws {

@@ -15,6 +15,8 @@ package struct TopologyFollower {
         /// Close it, without a call of `disconnected`.
         case disconnect
         case send(TopologyRequest)
+        /// Merge this part of the cluster's list; see `UserFeed`. It precedes the first `publish` of the node that sent it.
+        case adoptUsers(ApplicationList, level: UInt64)
         case publish(Topology)
         case adjustClock(ClockSetting)
         /// `condition` has changed.
@@ -69,6 +71,8 @@ package struct TopologyFollower {
     private var lastAddress: Endpoint?
     /// Whether the node at `lastAddress` belongs to the cluster.
     private var isCallingMember = false
+    /// What that node has sent before it was known to belong to the cluster.
+    private var heldUsers: (part: ApplicationList, level: UInt64)?
     /// When a node of the cluster last responded.
     private var heardAt: Instant
     private var clockOrigins: [Int64] = []
@@ -131,7 +135,7 @@ package struct TopologyFollower {
     /// The node has sent its hello.
     package mutating func connected(to node: NodeID, now: Instant, effects: inout [Effect]) {
         guard case .connecting = state, let lastAddress else { return }
-        isCallingMember = cluster.isMember(node, at: lastAddress)
+        (isCallingMember, heldUsers) = (cluster.isMember(node, at: lastAddress), nil)
         if isCallingMember, cluster.hasUpdate { noteResponse(at: now) }
         if !isCallingMember, cluster.noteStranger(node, at: lastAddress, now: now), !cluster.isOpen { seeds.expire() }
         ask(0, now, &effects)
@@ -152,6 +156,12 @@ package struct TopologyFollower {
         if case .connecting = state, let lastAddress { cluster.noteSilence(at: lastAddress) }
     }
 
+    /// A node sends the users before its first update. Another cluster may accept the gateway's key too, so the users of an
+    /// unknown node count only once the gateway follows it.
+    package mutating func receive(users part: ApplicationList, level: UInt64, effects: inout [Effect]) {
+        if isCallingMember { effects.append(.adoptUsers(part, level: level)) } else { heldUsers = (part, level) }
+    }
+
     package mutating func receive(_ update: TopologyUpdate, now: Instant, effects: inout [Effect]) {
         guard case .asking(let known, _) = state else { return }
         let isFirstChoice = cluster.startsAtSeeds
@@ -164,6 +174,7 @@ package struct TopologyFollower {
             return tryNext(now, &effects)
         }
         (round, isCallingMember, heardAt) = (nil, true, now)
+        if let held = heldUsers.take() { effects.append(.adoptUsers(held.part, level: held.level)) }
         adjustClock(to: update.clusterMilliseconds, now, &effects)
         guard update.version != known else { return ask(known, now, &effects) }
         cluster.adopt(update)

@@ -94,10 +94,10 @@ package struct UserFeed: Sendable {
 }
 
 extension ApplicationList {
-    /// Merges what a node has sent to this gateway. A cluster that has begun anew cannot revoke the users that it does not know,
-    /// so only revocations outlast that.
+    /// Merges what a node has sent to this gateway. A cluster cannot revoke the users that it does not know, so only
+    /// revocations outlast the change to a list with another beginning.
     package mutating func follow(_ part: ApplicationList) {
-        if part.began > began { self = ApplicationList(records, credentials: credentials.filter { !$0.exists }) }
+        if part.began != began { self = ApplicationList(records, credentials: credentials.filter { !$0.exists }) }
         merge(part)
     }
 }

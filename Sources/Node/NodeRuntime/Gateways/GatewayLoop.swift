@@ -131,6 +131,9 @@ final class GatewayLoop {
             }
         case .disconnect: call?.close()
         case .send(let request): call?.send(request)
+        case .adoptUsers(let part, let level):
+            shared.admissions.update({ $0.list.follow(part) }, enforce: shared.enforce)
+            for worker in shared.workers { worker.post(.accessLevel(level)) }
         case .publish(let topology):
             paths.adopt(topology)
             shared.localReads.follow(topology)
@@ -166,9 +169,7 @@ final class GatewayLoop {
             follower.receive(update, now: now, effects: &effects)
             if !update.nodes.isEmpty, follower.condition == .following { reportNodes() }
         case .news(.watched(let tenants)): reporter.watch(tenants, now: now)
-        case .news(.users(let part, let level)):
-            shared.admissions.update({ $0.list.follow(part) }, enforce: shared.enforce)
-            for worker in shared.workers { worker.post(.accessLevel(level)) }
+        case .news(.users(let part, let level)): follower.receive(users: part, level: level, effects: &effects)
         case .news(.answer(let id, let answer)): reporter.finish(id, answer)
         case .news: break
         case .failed(let cause):

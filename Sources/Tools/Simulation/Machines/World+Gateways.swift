@@ -192,6 +192,7 @@ extension World {
                     var buffer = ByteBuffer()
                     request.append(to: &buffer)
                     if let connection = gateway.connection { append(buffer.bytes, to: connection, process, thread) }
+                case .adoptUsers(let part, let level): post(.access(part, level: level), to: 1, of: process)
                 case .publish(let topology):
                     if !topology.isCutOff, gateway.cutOffUntil == time { gateway.cutOffUntil += 10_000_000 }
                     checkCluster(of: topology, at: process)
@@ -218,7 +219,7 @@ extension World {
         case .topology: gateway.follower.receive(try TopologyUpdate(body), now: now, effects: &gateway.effects)
         case .gatewayNews:
             guard case .users(let part, let level) = try GatewayNews(body) else { throw MalformedBytes() }
-            post(.access(part, level: level), to: 1, of: process)
+            gateway.follower.receive(users: part, level: level, effects: &gateway.effects)
         default: throw MalformedBytes()
         }
     }
