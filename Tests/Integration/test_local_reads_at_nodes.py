@@ -173,6 +173,20 @@ class NodeLocalReadsTest(Gateways):
         self.assertEqual({shop.get(key) for key in keys}, {None})
         hold(blog, "blog")
 
+    def test_a_tenants_flush_revokes_no_key_of_another(self) -> None:
+        self.add_teams()
+        cluster = self.cluster(2, replicas=0, arguments=(*AT_ONCE, "--users-file", str(self.file)))
+        shop, blog = (self.talk(cluster.nodes[0].client, (user, PASSWORD)) for user in ("shop", "blog"))
+        keys = [f"key:{number}" for number in range(60)]
+        self.assertEqual({blog.set(key, "blog") for key in keys}, {"STORED"})
+        soon("local reads", lambda: {blog.get(key) for key in keys} == {"blog"} and cluster.metrics("n1")[LOCAL] > 0)
+        before = total(cluster, "henge_local_revocations_total")
+        self.assertEqual(shop.ask("flush_all"), "OK")
+        self.assertEqual(total(cluster, "henge_local_revocations_total"), before)
+        self.assertEqual(blog.ask("flush_all"), "OK")
+        self.assertEqual({blog.get(key) for key in keys}, {None})
+        self.assertGreater(total(cluster, "henge_local_revocations_total"), before)
+
     @support.long
     def test_local_reads_of_a_node_are_counted_once_and_show_in_top_and_the_hot_keys(self) -> None:
         cluster = self.cluster(2, replicas=0, arguments=AT_ONCE)

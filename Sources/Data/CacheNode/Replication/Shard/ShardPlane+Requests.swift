@@ -161,7 +161,7 @@ extension ShardPlane {
             core.counters.flushRuleRefusals += 1
             return .awaitsSweep
         }
-        if features.delayFlush(slice, tenant: flush.filter?.tenant, &core, &turn) { return .elsewhere }
+        if features.delayFlush(slice, tenant: flush.tenant ?? flush.filter?.tenant, &core, &turn) { return .elsewhere }
         let isRepeated = self.isRepeated(flush, in: number)
         let execution = isRepeated ? .done : primary.flush(slice, flush, origin, &core, &turn)
         features.didFlush(slice, flush, isRepeated: isRepeated, core, turn.context)
