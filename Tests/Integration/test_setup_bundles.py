@@ -14,6 +14,7 @@ import ssl
 import subprocess
 import threading
 import time
+import tomllib
 
 import support
 from documents import blocks
@@ -230,6 +231,54 @@ class RotationTest(Bundles):
         self.henge("restart", "-n", f"unix:{self.top}/web/gateway-shop.sock")
         self.assertTrue(self.gateway_admits("shop", password))
         self.assertFalse(self.gateway_admits("reports", PASSWORD))
+
+    def test_a_new_gateway_key_changes_no_installed_setting(self) -> None:
+        self.start(1, "--app", "shop")
+        source, installed = self.source / "apps/shop/gateway.toml", self.top / "web/gateway-shop.toml"
+        listeners = f'listen = ["shop={self.port + 12}", '
+        source.write_text("workers = 1\n" + source.read_text().replace("listen = [", listeners))
+        self.henge("init")
+        self.set_up("shop", "web", "--zone", "a")
+        before, client = installed.read_text(), self.talk("127.0.0.1", 12)
+        self.at(1, "app", "rotate", "shop", "--gateway-key", "--bundle", self.source / "rotated.bundle")
+        self.assertNotIn("restarting", self.set_up("rotated", "web"))
+        self.assertEqual(installed.read_text(), before)
+        self.at(1, "app", "rotate", "shop", "--finish")
+        nodes.poll("the new key", time.monotonic() + 30, lambda: client.set("key", "value") == "STORED")
+
+        def settings(*arguments: str) -> dict:
+            self.set_up("rotated", "web", "--no-start", *arguments)
+            return tomllib.loads(installed.read_text())
+
+        wanted = tomllib.loads(before)
+        self.assertEqual(settings("--zone", "b"), {**wanted, "zone": "b"})
+        del wanted["zone"]
+        self.assertEqual(settings("--zone", ""), wanted)
+        if os.geteuid() == 0:
+            with_group = {**wanted, "client": {**wanted["client"], "unix-group": "61002"}}
+            self.assertEqual([settings("--socket-group", "61002"), settings()], [with_group] * 2)
+        self.assertEqual(settings("--socket-group", str(os.getegid())), wanted)
+
+        # An edit on the host stays too, and the directory's bundle still asks before it replaces that.
+        installed.write_text(installed.read_text().replace("workers = 1", "workers = 2"))
+        self.assertEqual(settings(), {**wanted, "workers": 2})
+        self.at(1, "app", "export")
+        self.assertIn("gateway-shop.toml has changed", self.set_up("shop", "web", "--no-start", code=4))
+        self.assertIn(f"127.0.0.1:{self.port + 10}", self.set_up("rotated", "new", "--no-start"))
+
+    def test_a_gateway_takes_no_users_from_a_cluster_that_it_ignores(self) -> None:
+        password = applications(self.start(1, "--app", "shop"))["shop"]["password"]
+        # The gateway gets both nodes as seeds, and the second node forms a cluster with the same name and keys.
+        self.henge("init", "127.0.0.2")
+        self.set_up("shop", "web")
+        self.henge("init", "--remove-node", "127.0.0.1")
+        self.set_up_node(2)
+        foreign = self.at(2, "app", "rotate", "shop")
+        self.at(2, "app", "rotate", "shop", "--finish")
+        self.send(signal.SIGKILL, "n1/henge.pid")
+        log = self.top / "web/gateway-shop.log"
+        nodes.poll("the warning", time.monotonic() + 30, lambda: "ignoring a node of another" in log.read_text())
+        self.assertEqual([self.gateway_admits("shop", each) for each in (password, foreign)], [True, False])
 
     def test_no_command_overwrites_the_bundle_of_another_cluster(self) -> None:
         self.start(1, "--app", "shop")

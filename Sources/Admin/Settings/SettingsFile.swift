@@ -68,6 +68,9 @@ package struct SettingsFile: Sendable {
         }
     }
 
+    /// Returns a key to its default.
+    package mutating func remove(_ key: String) { values.removeAll { $0.setting.key == key } }
+
     /// The advice if a line of invalid TOML assigns text without quotes, such as `memory = 1G`.
     private static func missingQuotes(in text: String, line: Int) -> String? {
         let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }

@@ -104,7 +104,7 @@ struct AppAdd: ContextCommand {
         )
         // The bundle comes first, so that no failure leaves an application whose key nobody has.
         let plan = try await dryRun(&request, at: node, in: context)
-        try context.requireApplicationFiles().writeBundle(of: plan, secrets, to: path)
+        try context.requireApplicationFiles().writeBundle(of: plan, secrets, to: path, keepsSettings: false)
         (request.port, request.dryRun) = (plan.application.port, nil)
         let report: ApplicationReport
         do {

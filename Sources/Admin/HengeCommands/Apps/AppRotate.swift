@@ -70,7 +70,7 @@ struct AppRotate: ContextCommand {
         let path = bundle ?? name + ".bundle"
         if gatewayKey {
             // The bundle comes first, so that no failure leaves a key that nobody has.
-            try context.requireApplicationFiles().writeBundle(of: plan, secrets, to: path)
+            try context.requireApplicationFiles().writeBundle(of: plan, secrets, to: path, keepsSettings: true)
         }
         try await store.add(fields.joined(separator: " "), named: name, printing: gatewayKey ? nil : secrets.password)
         let step =

@@ -30,7 +30,13 @@ package struct ApplicationSecrets: Sendable {
 
 /// Writes bundles and the directory of `henge init`, whose formats belong to a target that depends on this one.
 package protocol ApplicationFiles: Sendable {
-    func writeBundle(of outcome: ApplicationOutcome, _ secrets: ApplicationSecrets, to path: String) throws
+    /// - Parameter keepsSettings: whether a gateway that is installed already keeps its settings.
+    func writeBundle(
+        of outcome: ApplicationOutcome,
+        _ secrets: ApplicationSecrets,
+        to path: String,
+        keepsSettings: Bool
+    ) throws
 
     /// Copies the cluster's list into the directory, and returns the paths of the bundles that have changed.
     ///

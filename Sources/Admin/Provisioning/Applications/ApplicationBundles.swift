@@ -7,12 +7,18 @@ import Settings
 
 /// Writes the files of `henge app`.
 struct ApplicationBundles: ApplicationFiles {
-    func writeBundle(of outcome: ApplicationOutcome, _ secrets: ApplicationSecrets, to path: String) throws {
+    func writeBundle(
+        of outcome: ApplicationOutcome,
+        _ secrets: ApplicationSecrets,
+        to path: String,
+        keepsSettings: Bool
+    ) throws {
         let name = outcome.application.name
         let manifest = SetupBundle.Manifest(
             cluster: outcome.cluster,
             revision: Inventory.nextRevision(),
-            application: name
+            application: name,
+            keepsSettings: keepsSettings ? true : nil
         )
         let port = outcome.application.port ?? 0
         var texts: [SetupBundle.File: String] = [

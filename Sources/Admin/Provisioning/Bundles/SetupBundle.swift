@@ -18,6 +18,8 @@ struct SetupBundle {
         var nodes: [String]?
         /// With a group, any machine may install the nodes' bundle.
         var group: String?
+        /// True if its settings are only for a first installation, because its author did not know the gateways' settings.
+        var keepsSettings: Bool?
     }
 
     /// The files, by their names in a bundle and in the directory of `henge init`.

@@ -14,6 +14,8 @@ struct ClientSocket {
     private static let commandMilliseconds: UInt64 = 30_000
 
     let group: SocketGroup
+    /// Whether `--socket-group` has named the group.
+    private let isGiven: Bool
     private let application: String
     private let instance: Instance
 
@@ -38,7 +40,7 @@ struct ClientSocket {
                 ? "this is the nodes' bundle" : "this one has no users-file = \"users\"; see docs/gateway.md"
             throw CommandError(.usage, "--socket-group is for an application's bundle with a socket, and \(cause)")
         }
-        (self.application, self.instance) = (application, instance)
+        (self.application, self.instance, isGiven) = (application, instance, given != nil)
         let caller = geteuid() == 0 ? environment["SUDO_GID"].flatMap { UInt32($0) } : nil
         do throws(SettingsError) {
             group = try given.map(SocketGroup.init(_:)) ?? SocketGroup(id: previous ?? caller ?? getegid())
@@ -67,6 +69,21 @@ struct ClientSocket {
         if given.unixMode == NodeSettings.example.unixMode {
             settings.set("client.unix-mode", to: .string("0660"))
         }
+        addGroup(to: &settings)
+    }
+
+    /// Applies `--socket-group` to an installed settings file, which may lack the socket.
+    func applyGivenGroup(to settings: inout SettingsFile) throws {
+        guard isGiven else { return }
+        let given = try settings.resolved(isGateway: true)
+        guard given.tenantListeners.contains(where: { $0.path == path }) else {
+            return add(to: &settings, given: given)
+        }
+        if !instance.isPackaged { settings.remove("client.unix-group") }
+        addGroup(to: &settings)
+    }
+
+    private func addGroup(to settings: inout SettingsFile) {
         // A socket with the group of new files needs no setting.
         if !instance.isPackaged, group.id != groupOfNewFiles {
             settings.set("client.unix-group", to: .string("\(group)"))

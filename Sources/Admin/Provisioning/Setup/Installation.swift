@@ -48,7 +48,7 @@ struct Installation {
         let access: Files.Access
         let content: [UInt8]
         let present: [UInt8]?
-        /// The present file has the bundle's settings in another form, or with comments, and is the `content`.
+        /// The present file has the wanted settings, and is the `content`, but may have been edited.
         let isReformatted: Bool
         fileprivate(set) var action: Action
 
@@ -88,13 +88,21 @@ struct Installation {
                 """
             )
         }
-        var settings = instance.settingsFile(of: bundle, node: node, socket: socket)
+        let kept = manifest.keepsSettings == true && previous != nil ? Self.file(at: instance.settingsPath) : nil
+        var settings = kept ?? instance.settingsFile(of: bundle, node: node, socket: socket)
+        if kept != nil {
+            settings.set("cluster.gateway-key-file", to: .string(instance.path(of: .gatewayKey)))
+            try socket?.applyGivenGroup(to: &settings)
+            if previous?.zone != nil { settings.remove("zone") }
+        }
         if let zone = record.zone { settings.set("zone", to: .string(zone)) }
         for (file, text) in bundle.files {
             let path = instance.path(of: file)
             let present = try Files.bytes(path)
             var content = Array((file.isSettings ? settings.generatedText : text).utf8)
-            let isReformatted = file.isSettings && present != content && Self.file(at: path, says: settings)
+            let isReformatted =
+                file.isSettings && (present != content || kept != nil)
+                && Self.file(at: path)?.isEquivalent(to: settings) == true
             if isReformatted, let present { content = present }
             // Applications verify the nodes with the CA's certificate.
             let access = file == .authority ? Files.Access(mode: 0o644) : instance.secret
@@ -112,8 +120,8 @@ struct Installation {
         }
     }
 
-    private static func file(at path: String, says settings: SettingsFile) -> Bool {
-        (try? SettingsFile(name: path, text: TextFile.read(path)))?.isEquivalent(to: settings) == true
+    private static func file(at path: String) -> SettingsFile? {
+        try? SettingsFile(name: path, text: TextFile.read(path))
     }
 
     private func action(for step: Step) -> Step.Action {
