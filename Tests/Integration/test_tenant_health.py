@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import subprocess
 import time
+from unittest import mock
 
 import support
 from harness.gateways import Gateway
@@ -59,6 +61,13 @@ class TenantHealthTest(Gateways):
             doctor = [support.henge, "doctor", "-n", f"unix:{gateway.socket}"]
             self.assertIn("blog has refused logins", subprocess.run(doctor, capture_output=True, text=True).stdout)
         soon("the end of the faults", lambda: not faults(cluster))
+
+    def test_the_warnings_of_the_cluster_come_before_those_of_applications(self) -> None:
+        with mock.patch.dict(os.environ, HENGE_ZONE=""):
+            cluster = self.cluster(1, arguments=self.users)
+        with repeating(lambda _: self.log_in(cluster.node("n1").client, "blog", "outdated"), 0.5):
+            self.assert_noticed(cluster, "application blog has refused logins")
+            self.assertRegex("\n".join(cluster.status("n1")["warnings"]), r"(?s)no zone.*application blog")
 
     @support.long
     def test_a_crashed_gateway_is_lost_until_another_has_its_name(self) -> None:

@@ -159,6 +159,8 @@ package final class Administration: NodeAdministration {
         status.lastOutage = snapshot?.lastOutage.flatMap { OutageReport($0, now: node.shared.now) }
         if let outage = status.lastOutage, outage.needsFlush(node.shared) { warnings.append(outage.summary) }
         if let advice = running.listenerAdvice { warnings.append(advice) }
+        // The applications' warnings come last, because `top` and a long `status` show only the first few.
+        if condition != nil { warnings += tenantReporter.health.board.warnings }
         if !warnings.isEmpty { status.warnings = warnings }
         return status
     }
@@ -166,7 +168,7 @@ package final class Administration: NodeAdministration {
     private func warnings(of condition: ClusterCondition) -> [String] {
         var condition = condition
         condition.isZoneExpected = isZoneExpected
-        return tenantReporter.health.board.warnings + condition.warnings + prefixWatch.warnings
+        return condition.warnings + prefixWatch.warnings
     }
 
     /// This node's report, followed by those of the other members if the request covers the cluster.
@@ -313,7 +315,7 @@ package final class Administration: NodeAdministration {
         )
         var warnings = warnings(of: condition) + condition.diskSetupWarnings
         if let warning = survey?.warning { warnings.append(warning) }
-        warnings += SetupWarnings.merged(await setups)
+        warnings += SetupWarnings.merged(await setups) + tenantReporter.health.board.warnings
         if !warnings.isEmpty { report.warnings = warnings }
         report.withoutLocalReads = await gaps
         return report
