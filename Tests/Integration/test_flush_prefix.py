@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import pathlib
 import signal
 import threading
@@ -84,6 +85,23 @@ class FlushPrefixTest(Gateways):
         cluster.kill("n1")
         soon("a flush of sessions", lambda: talk.ask("flush_prefix user:1:memc.sess.") == "OK")
         self.assertEqual(found(talk, keys), kept[:-1])
+
+    def test_many_prefixes_make_few_events_and_all_are_counted_and_explained(self) -> None:
+        self.add_teams()
+        cluster = self.cluster(1, replicas=0, arguments=("--users-file", str(self.file)))
+        talks = [self.talk(cluster.nodes[0].client, ("shop", PASSWORD)) for _ in range(20)]
+        session = "memc.sess.key.1"
+        store(talks[0], [session])
+        for batch in range(5):
+            for number, talk in enumerate(talks):
+                talk.socket.sendall(f"flush_prefix user:{batch}:{number}:\r\n".encode())
+            self.assertEqual({talk.ask(b"") for talk in talks}, {"OK"})
+        self.assertEqual(talks[0].ask("flush_prefix memc.sess."), "OK")
+        soon("the count", lambda: cluster.metrics("n1").get('henge_tenant_flushes_total{tenant="shop"}') == 101)
+        report = json.loads(cluster.run("key", session, "--tenant", "shop", "-o", "json", via="n1").stdout)
+        self.assertIn("flush_prefix of shop with prefix '...' from 127.0.0.1", report["explanation"])
+        self.assertLess(sum(event["type"] == "flush" for event in cluster.events("n1")), 40)
+        self.assertLess(cluster.nodes[0].log.read_text().count("items were flushed"), 40)
 
     @support.long
     def test_a_client_needs_the_right_and_reaches_only_its_tenant(self) -> None:

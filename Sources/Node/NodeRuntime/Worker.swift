@@ -363,7 +363,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         let now = turn.pointee.context.now
         for var flush in plane.pointee.takeEndedFlushes() {
             flush.ended = max(flush.began, now.unixMilliseconds)
-            shared.tenantRegister.note(flush, via: nil)
+            shared.tenantRegister.note(flush, via: nil, now: now.instant)
         }
         if shared.shards == nil { shared.control.waker.wake() }
     }

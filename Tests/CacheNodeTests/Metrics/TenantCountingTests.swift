@@ -10,6 +10,21 @@ import Testing
     private let shop = StoredKey.number(ofTenant: "shop")
     private let blog = StoredKey.number(ofTenant: "blog")
 
+    @Test func `only the first prefixes that a tenant flushes in a minute are named`() {
+        var prefixes = NamedPrefixes()
+        func name(_ prefix: String, of tenant: UInt32, at milliseconds: UInt64 = 0) -> String {
+            var flush = ClientFlush(tenant: tenant, user: "", address: "", began: 0)
+            flush.prefix = Array(prefix.utf8)
+            let now = Instant(nanoseconds: 1).advanced(byMilliseconds: milliseconds)
+            return String(decoding: prefixes.limit(flush, now: now).prefix, as: UTF8.self)
+        }
+        let first = (0..<NamedPrefixes.countMax).map { "user:\($0):" }
+        let names = (first + first + ["page:", ""]).map { name($0, of: shop) }
+        #expect(names == first + first + ["...", ""])
+        let later = [name("page:", of: blog), name("page:", of: shop, at: NamedPrefixes.periodMilliseconds)]
+        #expect(later == ["page:", "page:"])
+    }
+
     private func at(_ seconds: UInt64) -> Instant { Instant(nanoseconds: seconds * 1_000_000_000) }
 
     private func client(_ worker: TestWorker, _ tenant: UInt32, from address: UInt32) -> TestClient {

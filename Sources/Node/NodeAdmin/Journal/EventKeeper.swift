@@ -195,7 +195,10 @@ actor EventKeeper {
             )
             if gateway != nil, address?.isLoopback == false { report.client = address?.description }
             if flush.reach == .allTenants { report.allTenants = true }
-            if !flush.prefix.isEmpty {
+            if flush.prefix == NamedPrefixes.others {
+                // Some of them may have named sessions.
+                report.prefixes = [KeyBytes(flush.prefix).description]
+            } else if !flush.prefix.isEmpty {
                 let sessions: SessionPrefixes = node.shared.topology?.sessions ?? .empty
                 report.prefixes = [keyMask().prefix(KeyBytes(flush.prefix).description, tenant: report.tenant)]
                 if !sessions.contains(prefix: flush.prefix, tenant: flush.tenant) { report.exceptSessions = true }

@@ -225,7 +225,8 @@ final class GatewayConnections {
             if !watched.isEmpty { send(.watched(watched), on: link.number) }
         case .flush(var flush):
             if flush.reach == .allThatKeyAllows, link.flushesTenants { flush.reach = .allTenants }
-            if link.allows(tenant: flush.tenant), let name = register.name(of: link) { register.note(flush, via: name) }
+            guard link.allows(tenant: flush.tenant), let name = register.name(of: link) else { return }
+            register.note(flush, via: name, now: worker.loop.now.instant)
         case .requests(let tenant, let lines):
             guard link.allows(tenant: tenant), let name = register.name(of: link) else { return }
             shared.withWatchQueues { $0.forward(lines, tenant: tenant, host: name) }

@@ -21,6 +21,7 @@ package final class TenantRegister: Sendable {
         /// Notes that were left out because `notesMax` were waiting.
         package fileprivate(set) var droppedNotes: UInt64 = 0
         fileprivate var notes: [Note] = []
+        fileprivate var prefixes = NamedPrefixes()
 
         fileprivate mutating func add(_ note: Note) {
             if notes.count < TenantRegister.notesMax { notes.append(note) } else { droppedNotes += 1 }
@@ -39,8 +40,9 @@ package final class TenantRegister: Sendable {
         withState { $0.ledger.add(usages, worker: worker, now: now) }
     }
 
-    func note(_ flush: ClientFlush, via gateway: String?) {
+    func note(_ ended: ClientFlush, via gateway: String?, now: Instant) {
         withState { state in
+            let flush = state.prefixes.limit(ended, now: now)
             for case (let index, .flush(var known, gateway)) in state.notes.enumerated() {
                 guard known.absorb(flush) else { continue }
                 state.notes[index] = .flush(known, gateway: gateway)
