@@ -12,7 +12,7 @@ import time
 
 import support
 from harness import nodes
-from test_setup import Running, applications
+from test_setup import Running, applications, members
 from test_users import Talk, is_closed
 
 HOSTS = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
@@ -97,6 +97,17 @@ class AppTest(Running):
         new = self.add("blog")
         self.assertIsNone(self.login(HOSTS[0], "blog", old))
         self.assertIsNone(self.login(HOSTS[0], "blog", new).get("post"))
+
+    def test_an_export_has_the_new_port_of_an_application_that_was_added_again(self) -> None:
+        self.start("shop", "blog", hosts=HOSTS[:1])
+        kept = self.source / "apps/blog/gateway.toml"
+        kept.write_text("workers = 1\n" + kept.read_text())
+        self.at(HOSTS[0], "app", "remove", "shop", "--yes")
+        self.add("shop", "--port", self.port + 20)
+        self.at(HOSTS[0], "app", "export")
+        self.assertIn(f"127.0.0.1:{self.port + 20}".encode(), members(self.source / "shop.bundle")["gateway.toml"])
+        self.assertFalse((self.source / "apps/shop/password").exists())
+        self.assertIn("workers = 1", kept.read_text())
 
     @support.long
     def test_an_export_outlasts_the_reinstallation_of_all_nodes(self) -> None:

@@ -13,6 +13,13 @@ extension ClusterDirectory {
         has(File.access.rawValue) ? try ApplicationList(file: read(File.access.rawValue), name: "\(path)/access") : nil
     }
 
+    /// The applications in a directory of release 0.7.
+    private func formerList() throws -> ApplicationList {
+        var access = LocalAccess()
+        access.files[.gatewayKey] = try LocalAccess.File(read(File.gateways.rawValue), .gatewayKey, isFormer: true)
+        return access.offer(beside: ApplicationList()).list
+    }
+
     /// Gives a new cluster its admin token and its applications.
     mutating func createList(applications: [String]) throws {
         let (token, now) = (Tokens.text(of: .random(Tokens.bytes)), SystemClock.read().unixMilliseconds)
@@ -38,6 +45,8 @@ extension ClusterDirectory {
 
     /// Replaces the list, and makes the applications' files agree with it.
     mutating func adopt(_ list: ApplicationList) throws {
+        // An export also repairs a damaged list.
+        let before = try? self.list() ?? formerList()
         changed[File.access.rawValue] = list.fileText
         removedFiles += File.former.map(\.rawValue)
         for name in inventory.applications where list[name]?.exists != true {
@@ -48,9 +57,11 @@ extension ClusterDirectory {
         for record in list.existing.sorted(by: { $0.added < $1.added }) {
             let (name, own) = (record.name, admitted.filter { $0.name == record.name })
             guard let key = own.gatewayKeys.last.flatMap({ ClusterKey(material: $0.material) }) else { continue }
-            if !inventory.applications.contains(name) {
-                guard record.port > 0 else { continue }
-                inventory.applications.append(name)
+            let isKnown = inventory.applications.contains(name)
+            guard isKnown || record.port > 0 else { continue }
+            if !isKnown { inventory.applications.append(name) }
+            // An application that was removed and added again may have another port.
+            if !isKnown || (before?[name]?.added ?? record.added) != record.added, record.port > 0 {
                 changed[Self.name(.access, of: name)] = ApplicationList().fileText
                 changed[Self.name(.gatewaySettings, of: name)] =
                     Inventory.gatewaySettings(
@@ -59,7 +70,9 @@ extension ClusterDirectory {
                         cluster: inventory.name,
                         seeds: inventory.seeds
                     )
-            } else if let password = try? read(Self.passwordName(of: name)).split(whereSeparator: \.isWhitespace).first,
+            }
+            if isKnown,
+                let password = try? read(Self.passwordName(of: name)).split(whereSeparator: \.isWhitespace).first,
                 !own.users.credentials.contains(where: { $0.password?.matches(Array(password.utf8)) == true })
             {
                 removedFiles.append(Self.passwordName(of: name))
