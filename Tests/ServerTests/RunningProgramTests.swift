@@ -15,6 +15,19 @@ import Testing
         #expect((warning != nil) == differs, "\(scratch.path)")
     }
 
+    @Test func `the programs are compared once for each installation`() throws {
+        let scratch = try Scratch()
+        defer { withExtendedLifetime(scratch) {} }
+        let (running, installed) = (scratch.path + "/running", InstalledProgram(path: scratch.path + "/installed"))
+        for path in [running, installed.path] { try WholeFile.replace(path, with: [1], mode: 0o700) }
+        #expect(installed.warning(running: running) == nil)
+        // A running program cannot change, so only another comparison would notice this.
+        try WholeFile.replace(running, with: [2], mode: 0o700)
+        #expect(installed.warning(running: running) == nil)
+        try WholeFile.replace(installed.path, with: [3], mode: 0o700)
+        #expect(installed.warning(running: running) != nil)
+    }
+
     @Test func `the listeners of a process are named as the process names them`() {
         let middle = "00000000:00000000 00:00000000 00000000   999        0"
         let tables = [

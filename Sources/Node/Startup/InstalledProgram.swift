@@ -1,10 +1,15 @@
 import Glibc
+import Synchronization
 
 /// The file that the next restart executes.
-struct InstalledProgram {
+final class InstalledProgram: Sendable {
     private static let partBytes = 64 << 10
 
     let path: String
+    /// The last comparison of the contents, with the device, inode and change time that the installed file had.
+    private let compared = Mutex<(file: [Int], differs: Bool)?>(nil)
+
+    init(path: String) { self.path = path }
 
     /// Nil if it has the content of `running`, or if either file cannot be read.
     func warning(running: String = "/proc/self/exe") -> String? {
@@ -20,9 +25,21 @@ struct InstalledProgram {
         guard stat(path, &installed) == 0, stat(running, &own) == 0 else { return false }
         if installed.st_dev == own.st_dev, installed.st_ino == own.st_ino { return false }
         if installed.st_size != own.st_size { return true }
-        guard let one = fopen(path, "re") else { return false }
+        let file: [Int] = [
+            Int(truncatingIfNeeded: installed.st_dev), Int(truncatingIfNeeded: installed.st_ino),
+            installed.st_ctim.tv_sec, installed.st_ctim.tv_nsec,
+        ]
+        if let last = compared.withLock({ $0 }), last.file == file { return last.differs }
+        guard let result = contentDiffers(from: running) else { return false }
+        compared.withLock { $0 = (file, result) }
+        return result
+    }
+
+    /// Nil if a file cannot be opened.
+    private func contentDiffers(from running: String) -> Bool? {
+        guard let one = fopen(path, "re") else { return nil }
         defer { fclose(one) }
-        guard let other = fopen(running, "re") else { return false }
+        guard let other = fopen(running, "re") else { return nil }
         defer { fclose(other) }
         var first = [UInt8](repeating: 0, count: Self.partBytes)
         var second = first

@@ -165,9 +165,11 @@ enum Server {
         }
         isStoreUnused = false
         running.followList(of: node.shared, adoptedBy: node.adopt)
-        gate.awaitTokens(configuration.live.control.access.isFromInit && manifest?.routes == nil)
-        Task { [wasMember = configuration.memory.members != nil] in
-            await admitTokens(at: gate, node, wasMember: wasMember)
+        if configuration.live.control.access.isFromInit, manifest?.routes == nil {
+            gate.awaitTokens(true)
+            Task { [wasMember = configuration.memory.members != nil] in
+                await admitTokens(at: gate, node, wasMember: wasMember)
+            }
         }
         deletesWriter.follow(node.shared.keptDeletes)
         let own = OwnRestarts(
