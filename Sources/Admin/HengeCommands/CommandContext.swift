@@ -43,6 +43,10 @@ package enum ExitStatus: Int32, CaseIterable, Hashable, Sendable {
 
 /// A command that cannot go on: the exit code, and one line for standard error.
 package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Follows the path in a node's refusal of the installed program. Commands recognize that refusal by this text, also at a
+    /// node of release 0.7, so it must not change.
+    package static let wouldNotStart = " would not start: "
+
     package var status: ExitStatus
     package var description: String
     /// An address that accepted the connection, but does not seem to be an admin port.

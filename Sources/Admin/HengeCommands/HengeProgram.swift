@@ -194,7 +194,7 @@ struct VersionView: ContextCommand {
         }
         let isChecked = try context.checkRestart(settings, status)
         // The node has tried the installed program, which may not know the settings that were added for this one.
-        if let refusal, !isChecked || !refusal.description.contains(" would not start: ") { throw refusal }
+        if let refusal, !isChecked || !refusal.description.contains(CommandError.wouldNotStart) { throw refusal }
         return isChecked
     }
 }

@@ -199,7 +199,7 @@ package final class TLSContext: @unchecked Sendable {
     }
 
     /// Until when a certificate is valid, in Unix seconds; 0 if that is unknown.
-    static func end(of certificate: OpaquePointer?) -> Int64 {
+    package static func end(of certificate: OpaquePointer?) -> Int64 {
         var end = tm()
         guard let certificate, ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) == 1 else { return 0 }
         return Int64(timegm(&end))

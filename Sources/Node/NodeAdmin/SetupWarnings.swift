@@ -3,9 +3,6 @@ import Startup
 
 /// The warnings of `henge doctor` about the files and settings of all members.
 enum SetupWarnings {
-    /// The most members that one warning names.
-    private static let namesMax = 5
-
     /// One sentence for each distinct warning, with the members that have it.
     static func merged(_ reports: [SettingsReport]) -> [String] {
         var groups: [(text: String, names: [String])] = []
@@ -20,9 +17,6 @@ enum SetupWarnings {
         }
         // Then the bundle in the operator's directory is current.
         groups.removeAll { $0.text == RunningSettings.outdatedBundleWarning && $0.names.count < reports.count }
-        return groups.map { text, names in
-            let rest = names.count > namesMax ? " and \(names.count - namesMax) more" : ""
-            return "\(names.prefix(namesMax).joined(separator: ", "))\(rest): \(text)"
-        }
+        return groups.map { text, names in "\(NameList.text(names)): \(text)" }
     }
 }

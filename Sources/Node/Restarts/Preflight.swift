@@ -164,7 +164,7 @@ package struct Preflight: Sendable {
             signal != 0 ? "signal \(signal)" : lines.last.map(String.init) ?? "exit code \(result.status >> 8)"
         throw CommandError(
             .refused,
-            "\(program.path) would not start: \(reason.trimmingPrefix("henge: ").prefix(1000))"
+            "\(program.path)\(CommandError.wouldNotStart)\(reason.trimmingPrefix("henge: ").prefix(1000))"
         )
     }
 

@@ -69,9 +69,8 @@ extension EventReport {
 
     /// The same for a gateway's event. `change` is `started`, `stopped`, `lost` or `returned`.
     package init(_ gateway: GatewayEventReport, host: String, change: String, unixMilliseconds: UInt64) {
-        let (names, more) = (gateway.tenants.prefix(Self.namedTenantsMax), gateway.tenants.count - Self.namedTenantsMax)
-        var text = names.isEmpty ? "gateway" : "gateway of " + names.joined(separator: ", ")
-        text += (more > 0 ? " and \(more) more" : "") + " on \(host)"
+        let names = NameList.text(gateway.tenants, atMost: Self.namedTenantsMax)
+        var text = gateway.tenants.isEmpty ? "gateway on \(host)" : "gateway of \(names) on \(host)"
         text += (gateway.address.isEmpty ? "" : " (\(gateway.address))") + ", version \(gateway.version)"
         self.init(number: 0, unixMilliseconds: unixMilliseconds, type: "gateway-" + change, detail: text)
         (self.gateway, self.host, times, lastUnixMilliseconds) = (gateway, host, 1, unixMilliseconds)

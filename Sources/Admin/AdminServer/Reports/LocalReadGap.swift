@@ -1,8 +1,5 @@
 /// The nodes and gateways that do without local reads for one reason.
 package struct LocalReadGap: Codable, Hashable, Sendable {
-    /// The most names of each kind that `summary` has.
-    private static let namesMax = 5
-
     /// Both are sorted.
     package var nodes: [String]
     package var gateways: [String]
@@ -16,8 +13,7 @@ package struct LocalReadGap: Codable, Hashable, Sendable {
 
     package var summary: String {
         let places = [("node", nodes), ("gateway", gateways)].filter { !$1.isEmpty }.map { kind, names in
-            let rest = names.count > Self.namesMax ? " and \(names.count - Self.namesMax) more" : ""
-            return "\(kind)\(names.count > 1 ? "s" : "") \(names.prefix(Self.namesMax).joined(separator: ", "))\(rest)"
+            "\(kind)\(names.count > 1 ? "s" : "") \(NameList.text(names))"
         }
         return "no local reads at \(places.joined(separator: " and ")): \(cause); to enable them, \(remedy)"
     }

@@ -30,10 +30,7 @@ package struct ProblemDocument: Codable, Hashable, Sendable {
         case .unknownNode(let node, let members):
             var detail = "no member has the name or address '\(node)'"
             if !members.isEmpty {
-                detail += "; the members are " + members.prefix(Self.membersNamedMax).joined(separator: ", ")
-                if members.count > Self.membersNamedMax {
-                    detail += " and \(members.count - Self.membersNamedMax) more"
-                }
+                detail += "; the members are " + NameList.text(members, atMost: Self.membersNamedMax)
             }
             self.init("unknown-node", title: "No such node", status: 404, detail: detail)
         case .refused(let check, let detail):

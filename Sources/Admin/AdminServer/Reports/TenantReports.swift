@@ -92,9 +92,6 @@ package struct TenantFault: Codable, Hashable, Sendable {
         package static let all: [Cause] = [.lostHost, .refusedLogins, .refusedConnections, .errors]
     }
 
-    /// The most hosts that `summary` names.
-    private static let namesMax = 5
-
     package var tenant: String
     package var cause: Cause
     /// As `TenantList.Host.name`, and sorted.
@@ -114,8 +111,7 @@ package struct TenantFault: Codable, Hashable, Sendable {
 
     /// The fault and its remedy.
     package var summary: String {
-        var names = hosts.prefix(Self.namesMax).joined(separator: ", ")
-        if hosts.count > Self.namesMax { names += " and others" }
+        let names = NameList.text(hosts, isComplete: false)
         let text: String
         switch cause {
         case .lostHost: text = "lost \(names) without a stop: check that the gateway there runs and reaches the nodes"

@@ -1,6 +1,5 @@
 import COpenSSL
 import ClusterCore
-import Glibc
 import HengeCommands
 import TLS
 
@@ -78,10 +77,7 @@ final class Certificate {
     func pem() throws -> String { try PEM.write { PEM_write_bio_X509($0, pointer) } }
 
     /// The end of its validity, in seconds since 1970.
-    var expiry: Int {
-        var end = tm()
-        return ASN1_TIME_to_tm(X509_get0_notAfter(pointer), &end) == 1 ? timegm(&end) : 0
-    }
+    var expiry: Int { Int(TLSContext.end(of: pointer)) }
 
     /// The common names of its subject and its CA; empty if there is none.
     var name: String { Self.commonName(X509_get_subject_name(pointer)) }
