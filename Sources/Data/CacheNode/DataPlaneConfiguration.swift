@@ -25,6 +25,7 @@ package struct DataPlaneConfiguration: Sendable {
     package var listings = ListingScope.cluster
     /// Where a gateway reads. Nil on a node, whose shards have that setting.
     package var gatewayReads: ReadPlace?
+    var isGateway: Bool { gatewayReads != nil }
     /// Off on a node without local reads.
     package var near = NearCacheConfiguration()
     /// Whether clients may use `flush_all`. The admin port always may.

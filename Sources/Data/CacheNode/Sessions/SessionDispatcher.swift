@@ -51,13 +51,13 @@ struct SessionDispatcher: ~Copyable {
             worker: worker,
             users: configuration.users,
             hasCertificates: configuration.hasCertificates,
-            isGateway: configuration.gatewayReads != nil
+            isGateway: configuration.isGateway
         )
         statistics = StatisticsReporter(worker: worker, configuration)
         watchers = Watchers(worker: worker)
         allowsWatch = configuration.allowsWatch
         hasTenantListeners = !configuration.listenerTenants.isEmpty
-        isGateway = configuration.gatewayReads != nil
+        isGateway = configuration.isGateway
     }
 
     /// See `DataPlane.receive`.

@@ -35,6 +35,7 @@ struct ShareKeeper {
             shared.workers[other.worker].post(.displace(tenant: other.tenant))
         case .refuse where occasion == .timeout: turnAway(connection)
         case .refuse:
+            // It keeps a spare connection until the timeout, even after a request: a binary client may log in at any time.
             if session.mayChangeTenant { return }
             countRefusal(of: connection)
             session.refuse()

@@ -56,7 +56,7 @@ struct NearCache<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         waitMilliseconds = min(50, configuration.readMilliseconds / 4)
         leaders = Array(repeating: Leader(), count: hasMemory ? Self.leaderCount : 0)
         guard hasMemory, let after = configuration.near.localAfterMilliseconds else { return }
-        let isGateway = configuration.gatewayReads != nil
+        let isGateway = configuration.isGateway
         let local = LocalReads(configuration.near, afterMilliseconds: after, isGateway: isGateway, rules: rules)
         store = local.values
         self.local = consume local

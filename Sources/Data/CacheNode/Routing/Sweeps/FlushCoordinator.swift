@@ -311,7 +311,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
         nextDeadline = min(nextDeadline, turn.now.instant)
     }
 
-    /// Creates a flush. `missing` is the number of slices that this node coordinates: all or none.
+    /// Creates a flush that starts with all slices `missing`, or with none. The caller may add single ones.
     private mutating func newFlush(
         _ requester: Flush<Tag>.Requester,
         exptime: Int64,
