@@ -104,9 +104,10 @@ def client_flush(bench: Bench) -> list[Figure]:
         reads = (*blog, "--connections", 6, "--rate", READS_PER_SECOND, "--seconds", seconds)
         cluster = Henge(bench.henge, bench.numbers, count=3, replicas=1, memory="512M", arguments=users, pin=False)
         with cluster, socket.create_connection(cluster.node("n1").client, 60) as connection:
+            # A node closes a connection that does not log in soon.
+            _ask(connection, f"set login 0 0 {len(login)}\r\n{login}", b"STORED")
             for keys in (shop, blog):
                 generator.start("fill", cluster.addresses, *keys).result()
-            _ask(connection, f"set login 0 0 {len(login)}\r\n{login}", b"STORED")
             for _ in range(1 if bench.smoke else bench.rounds):
                 alone.append(_ask(connection, "flush_prefix page:", b"OK"))
                 _await_sweep(cluster)
