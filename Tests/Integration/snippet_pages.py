@@ -5,6 +5,7 @@ A program reads lines of `COMMAND KEY`, and answers each with one line. An excep
 | command | does | prints |
 |---|---|---|
 | page | reads the key, and refills a miss with `row`, in each way that the manual promises | the value |
+| store | a `set` | `yes` unless the library reports a failure |
 | delete | deletes the key | `yes` unless the library reports a failure |
 | lock | an `add` | `yes` if it was stored |
 | login | starts a session, with the libraries of `WITH_SESSIONS` | anything |
@@ -50,6 +51,7 @@ Dalli.logger = Rails.logger
 cache = Rails.cache
 commands = {
   page: ->(key) { cache.fetch_multi("#{key}:part") { 'row' } && cache.fetch(key, expires_in: 300) { 'row' } },
+  store: ->(key) { cache.write(key, 1) },
   delete: ->(key) { cache.delete(key) },
   lock: ->(key) { cache.write(key, 1, unless_exist: true) },
   login: lambda do |_|
@@ -63,6 +65,7 @@ require 'rack/session/dalli'
 Dalli.logger = Logger.new($stderr)
 commands = {
   page: ->(key) { cache.fetch(key, 300) { 'row' } },
+  store: ->(key) { cache.set(key, 1) },
   delete: ->(key) { cache.delete(key) },
   lock: ->(key) { cache.add(key, 1) },
   login: lambda do |_|
@@ -85,6 +88,7 @@ for line in sys.stdin:
 PLAIN = """IMPORTS
 BODY
 page = lambda key: fetch(key, lambda: "row", 300)
+store = lambda key: cache.set(key, "1", 300)
 delete = cache.delete
 lock = lambda key: cache.add(key, "1", 300)
 """
@@ -121,7 +125,8 @@ def page(key):
         return cache.get_or_set(key, "row", 300)
     finally:
         cache.close()
-# Django returns False for a missing key, so only an exception reports a failure.
+# Django returns False for a missing key and None from `set`, so only an exception reports a failure.
+store = lambda key: cache.set(key, 1) or True
 delete = lambda key: cache.delete(key) or True
 lock = lambda key: cache.add(key, 1)
 login = lambda key: SessionStore().create()
@@ -140,7 +145,8 @@ async def main():
             if command == b"page":
                 print((await fetch(key, query, 300)).decode(), flush=True)
             else:
-                await (cache.delete(key) if command == b"delete" else cache.add(key, b"1"))
+                write = cache.set if command == b"store" else cache.add
+                await (cache.delete(key) if command == b"delete" else write(key, b"1"))
                 print("yes", flush=True)
         except NotStoredStorageCommandError:
             print("no", flush=True)
@@ -160,6 +166,7 @@ while ($line = fgets(STDIN)) {
     try {
         $result = match ($command) {
             'page' => $cache->get($key) ?: [$cache->set($key, 'row', 300), 'row'][1],
+            'store' => $cache->set($key, 1),
             'delete' => $cache->delete($key),
             'lock' => $cache->add($key, 1),
             'login' => @session_start() && @session_write_close(),
@@ -182,7 +189,11 @@ public class Main {
                     if (value == null) cache.set(key, 300, value = "row").get();
                     System.out.println(value);
                 } else {
-                    var result = command.equals("delete") ? cache.delete(key) : cache.add(key, 300, "1");
+                    var result = switch (command) {
+                        case "store" -> cache.set(key, 300, "1");
+                        case "delete" -> cache.delete(key);
+                        default -> cache.add(key, 300, "1");
+                    };
                     System.out.println(result.get() ? "yes" : "no");
                 }
             } catch (Exception error) {
@@ -214,6 +225,8 @@ func main() {
             if err == nil {
                 result = string(found.Value)
             }
+        case "store":
+            err = cache.Set(item)
         case "delete":
             err = cache.Delete(key)
         case "lock":
@@ -228,6 +241,20 @@ func main() {
     }
 }
 """
+NODE_JS = """BODY
+console.log = console.error;
+const commands = {
+  page: (key) => cached(key, () => 'row', 300),
+  store: (key) => cache.set(key, '1'),
+  delete: (key) => cache.delete(key),
+  lock: (key) => cache.add(key, '1'),
+};
+require('readline').createInterface({ input: process.stdin }).on('line', async (line) => {
+  const [command, key] = line.split(' ');
+  const result = await commands[command](key).catch((error) => `error ${error}`);
+  process.stdout.write(`${typeof result === 'string' ? result : result ? 'yes' : 'no'}\\n`);
+});
+"""
 PERL = """use v5.36;
 BODY
 $| = 1;
@@ -236,7 +263,8 @@ while (<STDIN>) {
     if ($command eq 'page') {
         say $cache->get($key) // do { my $is_stored = $cache->set($key, 'row', 300); 'row' };
     } else {
-        my $result = $command eq 'delete' ? $cache->delete($key) : $cache->add($key, 1);
+        my $write = $command eq 'store' ? 'set' : 'add';
+        my $result = $command eq 'delete' ? $cache->delete($key) : $cache->$write($key, 1);
         say !defined $result ? 'error' : $result ? 'yes' : 'no';
     }
 }
@@ -248,6 +276,7 @@ while read -r command key; do
     printf row > "$key"
     case $command in
         page) memccat $options "$key" || { memccp $options "$key" >&2 || true; echo row; } ;;
+        store) memccp $options "$key" >&2 && echo yes || echo no ;;
         delete) memcrm $options "$key" >&2 && echo yes || echo no ;;
         lock) memccp $options --add "$key" >&2 && echo yes || echo no ;;
     esac
@@ -266,6 +295,7 @@ _PROGRAMS = {
     "PHP": PHP,
     "Java": JAVA,
     "Go": GOLANG,
+    "Node.js": NODE_JS,
     "Perl": PERL,
     "Command-line tools": SHELL,
 }

@@ -1,12 +1,14 @@
 """Runs every snippet of docs/clients.md against real processes, with nothing changed but the addresses.
 
 A comment marks the lines that belong to one way to connect. Each way of each snippet becomes a program, which stores a
-value, prints it, deletes it and prints the miss.
+value, prints it, deletes it and prints the miss. Debian has no package of memjs, so its snippet runs only if NODE_PATH
+leads to that library. Its syntax is always checked.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import functools
 import os
 import pathlib
 import re
@@ -14,10 +16,12 @@ import subprocess
 import tempfile
 import textwrap
 import time
-from collections.abc import Callable
 
 import pymemcache.client.base
+import yaml
 
+import jobs
+import skips
 import support
 from documents import TOP, Block, blocks
 from support import ClusterTest, reports
@@ -26,13 +30,15 @@ from test_setup import Running, applications
 
 PAGE = "docs/clients.md"
 SNIPPET_SECONDS = 120
-WAYS = SOCKET, PORT, NODES = "socket", "port", "nodes"
+WAYS = SOCKET, PORT = "socket", "port"
+TEST_NODE = "Start a node for tests"
 
-MARK = re.compile(rf" +(?:#|//) ((?:(?:{'|'.join(WAYS)})(?:, )?)+)$")
+MARK = re.compile(rf" +(?:#|//) ({'|'.join(WAYS)})$")
 SOCKET_PATH = "/run/henge-clients/shop/shop.client.sock"
 GATEWAY_PORT = "11221"
-# `cache2:11211` or `"cache2", 11211`. Without a digit it is the page's load balancer.
-ADDRESS = r"""\bcache([123]?)(:|["'], )11211\b"""
+# At a node without a login, these use their lines for the port, and the others those for the socket.
+NODE_BY_PORT = ("emcache", "meta-memcache", "PHP", "Java", "Node.js")
+LOGIN = re.compile(r", \*\*login|^(?!.*\*\*login).*(?:login|CACHE_PASSWORD|STORED).*\n", re.M)
 FENCE = re.compile(r"^[ \t>]*(?:```|~~~)", re.M)
 
 RAILS = """require 'rails'
@@ -102,6 +108,14 @@ func main() {
     fmt.Println(string(item.Value), cache.Delete("greeting"))
 }
 """
+NODE_JS = """BODY
+(async () => {
+  await cache.set('greeting', 'hello', { expires: 300 });
+  console.log(await cached('greeting', () => 'miss', 300), await cache.delete('greeting'));
+  console.log((await cache.get('greeting')).value);
+  cache.close();
+})();
+"""
 PERL = """use v5.36;
 BODY
 $cache->set('greeting', 'hello', 300) or die 'set failed';
@@ -124,7 +138,6 @@ class Library:
     # The snippet's lines replace BODY, and those that begin with `import` or `from` replace IMPORTS.
     program: str
     output: str
-    # The page says why a library lacks a way.
     ways: tuple[str, ...] = WAYS
 
 
@@ -132,33 +145,34 @@ LIBRARIES = {
     "Rails": Library("snippet.rb", ["/usr/bin/ruby"], RAILS, "hello true nil"),
     "Dalli": Library("snippet.rb", ["/usr/bin/ruby"], DALLI, "hello true nil"),
     "Django": Library("snippet.py", [PYTHON], DJANGO, "hello True None"),
-    "pymemcache": Library("snippet.py", [PYTHON], PYMEMCACHE, "b'hello' True None 1 True", (SOCKET, NODES)),
+    "pymemcache": Library("snippet.py", [PYTHON], PYMEMCACHE, "b'hello' True None 1 True", (SOCKET,)),
     "pylibmc": Library("snippet.py", [PYTHON], PLAIN, "hello True None"),
-    "python-memcached": Library("snippet.py", [PYTHON], PLAIN, "hello 1 None", (SOCKET, NODES)),
+    "python-memcached": Library("snippet.py", [PYTHON], PLAIN, "hello 1 None", (SOCKET,)),
     "python-binary-memcached": Library("snippet.py", [PYTHON], PLAIN, "hello True None"),
     "emcache": Library("snippet.py", [str(ENVIRONMENT)], EMCACHE, "b'hello' None"),
     "meta-memcache": Library("snippet.py", [str(ENVIRONMENT)], PLAIN, "hello True None"),
     "PHP": Library("snippet.php", ["/usr/bin/php"], PHP, "hello bool(true) bool(false)"),
     "Java": Library(
-        "Main.java", ["/usr/bin/java", "-XX:TieredStopAtLevel=1", "-cp", JAR], JAVA, "hello true null", (PORT, NODES)
+        "Main.java", ["/usr/bin/java", "-XX:TieredStopAtLevel=1", "-cp", JAR], JAVA, "hello true null", (PORT,)
     ),
-    "Go": Library("snippet.go", ["/usr/bin/go", "run"], GOLANG, "<nil> hello <nil>", (SOCKET, NODES)),
-    "Perl": Library("snippet.pl", ["/usr/bin/perl"], PERL, "hello miss", (SOCKET, NODES)),
+    "Go": Library("snippet.go", ["/usr/bin/go", "run"], GOLANG, "<nil> hello <nil>", (SOCKET,)),
+    "Node.js": Library("snippet.js", ["/usr/bin/node"], NODE_JS, "hello true null", (PORT,)),
+    "Perl": Library("snippet.pl", ["/usr/bin/perl"], PERL, "hello miss", (SOCKET,)),
     "Command-line tools": Library("snippet.sh", ["/bin/sh", "-eu"], SHELL, "hello miss"),
 }
 
 
-def ways_of(line: str) -> list[str]:
+def way_of(line: str) -> str | None:
     mark = MARK.search(line)
-    return mark[1].split(", ") if mark else []
+    return mark[1] if mark else None
 
 
 def lines_for(block: Block, way: str) -> list[str]:
     """The lines that a reader keeps; none if the snippet does not show that way."""
     lines = block.text.splitlines()
-    if not any(way in ways_of(line) for line in lines):
+    if way not in map(way_of, lines):
         return []
-    return [line for line in lines if way in (ways_of(line) or WAYS)]
+    return [line for line in lines if way_of(line) in (way, None)]
 
 
 def programs(way: str, libraries: dict[str, Library] = LIBRARIES) -> list[tuple[str, str]]:
@@ -174,7 +188,16 @@ def programs(way: str, libraries: dict[str, Library] = LIBRARIES) -> list[tuple[
     return found
 
 
-def readdress(program: str, address: str, actual: Callable[[re.Match[str]], str] | str) -> str:
+@functools.cache
+def has_memjs() -> bool:
+    return subprocess.run(["/usr/bin/node", "-e", "require('memjs')"], capture_output=True, check=False).returncode == 0
+
+
+def runnable(way: str, libraries: dict[str, Library] = LIBRARIES) -> list[tuple[str, str]]:
+    return [each for each in programs(way, libraries) if each[0] != "Node.js" or has_memjs()]
+
+
+def readdress(program: str, address: str, actual: str) -> str:
     # An address that is left as it is would send the snippet to a server that is not the test's.
     if not re.search(address, program) or re.search(r"112\d\d|/run/", re.sub(address, "", program)):
         raise AssertionError(f"an address is not recognized in:\n{program}")
@@ -186,9 +209,7 @@ class Snippets(ClusterTest):
         super().setUp()
         self.times: list[str] = []
 
-    def assert_works(
-        self, heading: str, program: str, address: str, actual: Callable[[re.Match[str]], str] | str, **variables: str
-    ) -> None:
+    def assert_works(self, heading: str, program: str, address: str, actual: str, **variables: str) -> None:
         """Runs the program with the `actual` address wherever the pattern `address` matches."""
         program = readdress(program, address, actual)
         library, began = LIBRARIES[heading], time.monotonic()
@@ -211,27 +232,78 @@ class ClientDocsTest(Snippets):
     def test_every_block_of_the_clients_page_is_run_and_each_library_shows_its_ways(self) -> None:
         found = blocks(PAGE)
         self.assertEqual(len(FENCE.findall((TOP / PAGE).read_text())), 2 * len(found), "a block is not extracted")
-        self.assertEqual([block.heading for block in found if not any(lines_for(block, way) for way in WAYS)], [])
+        unmarked = [(each.heading, each.language) for each in found if not any(lines_for(each, way) for way in WAYS)]
+        self.assertEqual(unmarked, [(TEST_NODE, "sh"), (TEST_NODE, "yaml")])
         for way in WAYS:
             expected = [heading for heading, library in LIBRARIES.items() if way in library.ways]
             self.assertEqual([heading for heading, _ in programs(way)], expected, way)
 
-    def test_the_lines_for_nodes_work(self) -> None:
+    def test_the_snippet_for_node_js_parses(self) -> None:
+        program = dict(programs(PORT))["Node.js"]
+        subprocess.run(["/usr/bin/node", "--check"], input=program, text=True, timeout=60, check=True)
+
+    def test_the_snippets_work_at_nodes_without_a_login_with_the_changes_that_the_page_names(self) -> None:
         cluster = self.cluster()
         client = pymemcache.client.base.Client(cluster.nodes[0].client, timeout=10, default_noreply=False)
         self.addCleanup(client.close)
-
-        def address(match: re.Match[str]) -> str:
-            """The first node stands in for the load balancer."""
-            host, port = cluster.nodes[int(match[1] or 1) - 1].client
-            return f"{host}{match[2]}{port}"
-
-        for heading, program in programs(NODES):
+        chosen = [each for each in runnable(SOCKET) if each[0] not in NODE_BY_PORT]
+        chosen += [(heading, LOGIN.sub("", text)) for heading, text in runnable(PORT) if heading in NODE_BY_PORT]
+        for number, (heading, program) in enumerate(chosen):
+            node = cluster.nodes[number % len(cluster.nodes)]
             with self.subTest(heading):
                 # The snippets share their keys.
                 self.assertTrue(client.flush_all())
-                self.assert_works(heading, program, ADDRESS, address)
+                if heading in NODE_BY_PORT:
+                    self.assert_works(heading, program, GATEWAY_PORT, str(node.client[1]))
+                else:
+                    self.assert_works(heading, program, f"(unix:)?{re.escape(SOCKET_PATH)}", node.client_address)
         reports.append(", ".join(self.times))
+
+
+class NodeForTestsTest(ClusterTest):
+    """The snippets run unchanged, so each has a network namespace for its fixed ports."""
+
+    USE = "printf hello > greeting; memccp --servers={0} greeting; memccat --servers={0} greeting"
+
+    def setUp(self) -> None:
+        if not jobs.have_namespaces():
+            raise skips.forced("no network namespaces")
+        self.top = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="henge-test-node-")))
+        for name in ("bin", "data"):
+            (self.top / name).mkdir()
+        (self.top / "bin/henge").symlink_to(os.path.abspath(support.henge))
+        self.script, self.compose = (block.text for block in blocks(PAGE, TEST_NODE))
+
+    def last_line(self, script: str, **variables: str) -> str:
+        done = subprocess.run(
+            ["unshare", "--net", "--pid", "--kill-child", "sh", "-euc", f"ip link set lo up\n{script}"],
+            cwd=self.top,
+            env={"PATH": f"{self.top}/bin:{os.environ['PATH']}", **variables},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=SNIPPET_SECONDS,
+        )
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        return done.stdout.splitlines()[-1]
+
+    def test_the_script_starts_a_node_and_leaves_nothing_behind(self) -> None:
+        (self.top / "suite").write_text(self.script + self.USE.format("127.0.0.1:11211"))
+        script = "sh -eu suite; ss -Htuln; ls data"
+        self.assertEqual(self.last_line(script, TMPDIR=str(self.top / "data")), "hello")
+
+    def test_the_compose_files_command_passes_its_health_check_and_serves_other_addresses(self) -> None:
+        service = yaml.safe_load(self.compose)["services"]["cache"]
+        kind, *check = service["healthcheck"]["test"]
+        self.assertEqual(kind, "CMD")
+        port = service["ports"][0].rpartition(":")[2]
+        script = f"""
+            {TOP}/ops/container/entrypoint {" ".join(service["command"])} &
+            until {" ".join(check)}; do kill -0 $!; sleep 0.1; done
+            {self.USE.format(f"127.0.0.2:{port}")}
+        """
+        # The variables of the Containerfile.
+        self.assertEqual(self.last_line(script, HENGE_DATA_DIR=str(self.top / "data"), _HENGE_CONTAINER="1"), "hello")
 
 
 class GatewayDocsTest(Snippets, Running):
@@ -245,7 +317,7 @@ class GatewayDocsTest(Snippets, Running):
             (SOCKET, SOCKET_PATH, str(self.top / "web" / shop["socket"])),
             (PORT, GATEWAY_PORT, shop["gateway"].partition(":")[2]),
         ):
-            for heading, program in programs(way):
+            for heading, program in runnable(way):
                 with self.subTest(heading, way=way):
                     # Each snippet has to replace this value, and to delete the key in the application's tenant.
                     self.assertEqual(own.set("greeting", "old"), "STORED")

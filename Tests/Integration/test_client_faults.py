@@ -11,7 +11,7 @@ import snippet_pages
 import support
 from harness.gateways import Gateway
 from snippet_pages import APPLICATIONS, WITH_SESSIONS, Application
-from test_client_docs import GATEWAY_PORT, PORT, SOCKET, SOCKET_PATH, programs, readdress
+from test_client_docs import GATEWAY_PORT, PORT, SOCKET, SOCKET_PATH, readdress, runnable
 from test_failed_deletes import AGE_SECONDS, FailedDeletes
 from test_users import edit
 
@@ -37,7 +37,7 @@ class ClientFaultTest(FailedDeletes):
         gateway = self.gateway("--workers", "1", "--listen", f"web={socket}", "--users-file", str(users))
         self.applications: list[Application] = []
         for way, documented, actual in ((SOCKET, SOCKET_PATH, socket), (PORT, GATEWAY_PORT, gateway.client[1])):
-            for heading, program in programs(way, APPLICATIONS):
+            for heading, program in runnable(way, APPLICATIONS):
                 text = readdress(program, re.escape(documented), str(actual))
                 place = directory / f"application-{len(self.applications)}"
                 application = self.enterContext(snippet_pages.running(heading, way, text, place, PASSWORD))

@@ -34,7 +34,7 @@ public final class Products {
     }
 
     public static void main(String[] arguments) throws Exception {
-        // One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+        // This address needs no login. docs/clients.md has the lines for an application's gateway.
         String address = Objects.requireNonNullElse(System.getenv("MEMCACHE_SERVERS"), "localhost:11211");
         MemcachedClient cache = new MemcachedClient(
             new ConnectionFactoryBuilder().setProtocol(Protocol.BINARY).setOpTimeout(2_000).setMaxReconnectDelay(1).build(),

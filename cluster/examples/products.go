@@ -35,7 +35,7 @@ func rename(cache *memcache.Client, id int, name string) error {
 }
 
 func main() {
-	// One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+	// This address needs no login. docs/clients.md has the lines for an application's gateway.
 	address := os.Getenv("MEMCACHE_SERVERS")
 	if address == "" {
 		address = "localhost:11211"

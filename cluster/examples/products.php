@@ -2,7 +2,7 @@
 // A cached query, an expiring item and a counter, with php-memcached: php products.php
 declare(strict_types=1);
 
-// One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+// This address needs no login. docs/clients.md has the lines for an application's gateway.
 [$host, $port] = explode(':', getenv('MEMCACHE_SERVERS') ?: 'localhost:11211');
 $cache = new Memcached();
 $cache->setOptions([

@@ -5,7 +5,7 @@ import time
 
 from pymemcache import PooledClient, serde
 
-# One address is enough: any node, or a load balancer. See docs/clients.md for failover. Without
+# This address needs no login. docs/clients.md has the lines for an application's gateway. Without
 # `default_noreply=False`, a write returns before it is acknowledged, and other clients can still read the old value.
 cache = PooledClient(
     os.environ.get("MEMCACHE_SERVERS", "localhost:11211"),

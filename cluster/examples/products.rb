@@ -3,7 +3,7 @@
 # A cached query, an expiring item and a counter, with Dalli: ruby products.rb
 require 'dalli'
 
-# One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+# This address needs no login. docs/clients.md has the lines for an application's gateway.
 CACHE = Dalli::Client.new(ENV.fetch('MEMCACHE_SERVERS', 'localhost:11211'), socket_timeout: 2, down_retry_delay: 0.1)
 
 DATABASE = { 7 => 'tea' }

@@ -4,7 +4,7 @@
 require 'rails'
 
 class Shop < Rails::Application
-  # One address is enough: any node, or a load balancer. See docs/clients.md for failover.
+  # This address needs no login. docs/clients.md has the lines for an application's gateway.
   config.cache_store = :mem_cache_store, ENV.fetch('MEMCACHE_SERVERS', 'localhost:11211'),
                        { socket_timeout: 2, down_retry_delay: 0.1 }
   config.eager_load = false
