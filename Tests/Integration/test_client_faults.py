@@ -24,6 +24,9 @@ RECOVERY_SECONDS = 4.0
 WINDOW_SECONDS = 10.0
 # Of one login. A session store that retries its `add` sends thousands.
 LOGIN_REQUESTS_MAX = 20
+# The page's table: the results of a `set` and of a `delete`. The other libraries report an error for both.
+IN_OUTAGE = dict.fromkeys(("Rails", "python-memcached", "PHP", "Java", "Command-line tools"), ("no", "no"))
+IN_OUTAGE |= {"Django": ("yes", "error"), "pylibmc": ("no", "error")}
 
 
 class ClientFaultTest(FailedDeletes):
@@ -73,7 +76,11 @@ class ClientFaultTest(FailedDeletes):
             for name in ("cached", "new", "new"):
                 self.assertEqual(each.ask("page", name), "row")
             self.assertEqual(each.ask("lock", "lock"), "no")
-            self.assertNotEqual(each.ask("delete", "deleted"), "yes")
+            stored, deleted = (each.ask(*request).split()[0] for request in (("store", "new"), ("delete", "deleted")))
+            expected = IN_OUTAGE.get(each.heading, ("error", "error"))
+            self.assertEqual(deleted, expected[1])
+            # Under cache-aside a `set` is refused, which fewer libraries take for an error.
+            self.assertIn(stored, (expected[0], "no") if arguments else (expected[0],))
             self.assertEqual(each.ask("page", "deleted"), "row")
 
         def failures() -> float:

@@ -44,12 +44,17 @@ class RegionTest(Running):
         # The west has not cached `absent`, and never gets the delete of `forgotten`.
         keys = cached, absent, forgotten, unprotected = "product:1", "product:2", "product:3", "other:1"
 
-        def lasts(key: str) -> bool:
-            """Whether the key has no expiry time, which a gateway's start and a new prefix give it for a while."""
-            return self.cached(west, key, "old") == "old" and west.ask(f"mg {key} t") == "HD t-1"
+        def is_settled() -> bool:
+            """For a while after its start, a gateway limits the refill of a deleted key to a second."""
+            key = f"product:probe{time.monotonic_ns()}"
+            west.ask(f"delete {key}")
+            self.cached(west, key, "row")
+            return west.ask(f"mg {key} t") not in ("EN", "HD t0", "HD t1", "HD t2")
 
+        nodes.poll("the end of the gateway's start", time.monotonic() + 60, is_settled, 0.2)
         for key in (cached, forgotten, unprotected):
-            nodes.poll(f"a lasting {key}", time.monotonic() + 60, lambda key=key: lasts(key), 0.2)
+            self.cached(west, key, "old")
+            self.assertEqual(west.ask(f"mg {key} t"), "HD t-1")
         for key in keys:
             east.ask(f"delete {key}")
             self.assertEqual(self.cached(east, key, "new"), "new")
