@@ -25,6 +25,13 @@ class ReferenceTest(unittest.TestCase):
         if done.returncode != 0:
             self.fail(f"ops/generate-docs --check exited with {done.returncode}\n{done.stdout}{done.stderr}")
 
+    def test_the_help_lists_each_command_of_the_reference_once(self) -> None:
+        shown = subprocess.run([support.henge, "--help"], capture_output=True, text=True, timeout=60, check=True).stdout
+        listed = re.findall(r"(?m)^  ([a-z][a-z-]*)", shown)
+        self.assertEqual(listed, re.findall(r"(?m)^## henge (\S+)$", (ROOT / "docs/commands.md").read_text()))
+        self.assertEqual(len(listed), len(set(listed)))
+        self.assertEqual(listed[:2], ["init", "setup"])
+
     def test_the_metrics_page_lists_every_metric_in_the_source(self) -> None:
         # The page comes from a scrape, which misses a metric whose feature is disabled in the scraped cluster.
         source = "".join(path.read_text() for path in METRIC_SOURCES)
