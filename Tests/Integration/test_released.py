@@ -544,6 +544,28 @@ class InitDirectoryTest(Directories):
         self.assertEqual(list(applications(self.henge("init"))), ["shop"])
         self.assertFalse((self.source / "users").exists())
 
+    def test_an_application_of_0_6_gets_a_new_gateway_key_and_keeps_its_port(self) -> None:
+        self.restore("0.6")
+        for name in ("node", "shop"):
+            self.install(f"{name}.bundle")
+        directories.restore("0.6", self.nodes)
+        self.log_in(self.start_node(), "shop", self.secret("ca.pem"))
+        at_node, installed = ("-n", self.nodes.socket("n1")), self.host / "gateway-shop.toml"
+        self.henge("upgrade", "finalize", *at_node)
+        deadline, before = time.monotonic() + PATIENCE_SECONDS, installed.read_text()
+        nodes.poll("the list", deadline, lambda: "shop" in self.henge("app", "list", *at_node))
+        self.henge("app", "rotate", "shop", "--gateway-key", "--bundle", self.source / "rotated.bundle", *at_node)
+        self.install("rotated.bundle")
+        self.assertEqual(installed.read_text(), before)
+        self.henge("app", "rotate", "shop", "--finish", *at_node)
+        (port,) = ports.free(1)
+        arguments = ("--config", str(installed), "--listen", f"shop={port}")
+        with (
+            Gateway(self.nodes, arguments=arguments, launcher=self.launcher),
+            contextlib.closing(Talk((nodes.HOST, port))) as talk,
+        ):
+            self.assertEqual(talk.set("key", "value"), "STORED")
+
     def test_the_steps_of_the_manual_close_the_open_port_of_a_gateway_of_0_6(self) -> None:
         self.restore("0.6")
         for name in ("node", "shop"):

@@ -20,7 +20,8 @@ struct ApplicationBundles: ApplicationFiles {
             application: name,
             keepsSettings: keepsSettings ? true : nil
         )
-        let port = outcome.application.port ?? 0
+        // The cluster does not know the port of an application from release 0.6.
+        let port = outcome.application.port ?? Inventory.defaultGatewayPort
         var texts: [SetupBundle.File: String] = [
             .gatewaySettings: Inventory.gatewaySettings(
                 of: name,

@@ -7,6 +7,8 @@ import Settings
 struct Inventory: Codable, Equatable {
     static let fileName = "cluster.json"
     static let defaultPort = 11211
+    /// That of the first application of a cluster with the default port.
+    static var defaultGatewayPort: Int { defaultPort + gatewayOffset }
     /// `cluster.forget-after` in a group, unless the settings have another value.
     static let forgetAfter = "1h"
     /// The limit leaves room for the gateways' ports.
