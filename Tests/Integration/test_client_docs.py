@@ -275,8 +275,10 @@ class NodeForTestsTest(ClusterTest):
         self.script, self.compose = (block.text for block in blocks(PAGE, TEST_NODE))
 
     def last_line(self, script: str, **variables: str) -> str:
+        # libdispatch looks its threads up in /proc, and can trap if that belongs to another namespace.
+        unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
         done = subprocess.run(
-            ["unshare", "--net", "--pid", "--kill-child", "sh", "-euc", f"ip link set lo up\n{script}"],
+            [*unshare, "sh", "-euc", f"ip link set lo up\n{script}"],
             cwd=self.top,
             env={"PATH": f"{self.top}/bin:{os.environ['PATH']}", **variables},
             stdin=subprocess.DEVNULL,
