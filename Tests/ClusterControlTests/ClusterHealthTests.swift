@@ -1,4 +1,5 @@
 import Membership
+import PeerProtocol
 import TestSupport
 import Testing
 
@@ -149,6 +150,23 @@ import Testing
         let slow = Self.changed(Self.cluster(3)) { $0.members[1].syncMilliseconds = 100 }
         #expect(slow.warnings.first?.hasPrefix("slow disk on n2") == true)
         #expect(slow.health == Self.cluster(3).health)
+    }
+
+    @Test func `a single node advises to add another in the way that it was installed`() {
+        let single = Self.cluster(1, ownerCount: 1)
+        #expect(single.health.advice?.contains("henge serve --seeds") == true)
+        let installed = Self.changed(single) { $0.isFromInit = true }
+        #expect(installed.health.advice?.contains("henge setup node.bundle") == true)
+    }
+
+    @Test func `the warning about suspended reservations names where they are set`() {
+        var condition = Self.cluster(3)
+        condition.members[1].diskTier = DiskTierReport(sizeBytes: 1 << 30)
+        #expect(condition.diskTierWarnings.isEmpty)
+        condition.reservingApplications = ["shop"]
+        expect(condition.diskTierWarnings.joined(), mentions: "n2 … or run … --reserve default' for shop")
+        condition.hasReserveSetting = true
+        expect(condition.diskTierWarnings.joined(), mentions: "or remove store.reserve … and run … shop")
     }
 
     @Test func `forget and form are advised only where they would be accepted`() {

@@ -120,7 +120,7 @@ class GatewayOperationsTest(Gateways):
         soon("no warning", lambda: not warns(cluster, "n1", "differ"))
         for request in ("flush_all", "stats cachedump 1 0"):
             self.assertIn(DENIED, talk.ask(request))
-        self.assertIn(DENIED, talk.ask("lru_crawler metadump all", end="gateways file"))
+        self.assertIn(DENIED, talk.ask("lru_crawler metadump all", end="'henge gateway-key list'"))
         status, text = binary_flush(gateway.client)
         self.assertEqual((status, text[:17]), (0x20, b"the gateway's key"))
 

@@ -152,6 +152,34 @@ class InitTest(Directories):
             "tar -xf henge-cluster/node.bundle && sha256sum --quiet -c SHA256SUMS", shell=True, cwd=self.top, check=True
         )
 
+    def test_it_names_the_nodes_that_need_the_new_bundle(self) -> None:
+        self.assertIn("# on each node", self.henge("init", "cache1", "cache2", "cache3"))
+        self.assertIn("# on cache4\n", self.henge("init", "cache4"))
+        self.assertIn("# on any one node", self.henge("init", "--renew"))
+        self.assertIn("# on each node", self.henge("init", "--remove-node", "cache1"))
+
+    def test_a_rebuilt_directory_changes_only_the_seeds_of_a_gateway_until_it_is_edited(self) -> None:
+        self.init("--app", "shop")
+        source = self.source / "apps/shop/gateway.toml"
+        source.write_text("workers = 3\n" + source.read_text())
+
+        def installed(*arguments: str) -> dict:
+            self.henge("init", *arguments)
+            self.install("shop.bundle")
+            return tomllib.loads((self.host / "gateway-shop.toml").read_text())
+
+        wanted = installed()
+        self.source.rename(self.top / "lost")
+        self.assertEqual(installed("--recover", "lost/node.bundle"), wanted)
+        wanted["cluster"]["seeds"].append("127.0.0.2:11212")
+        self.henge("init", "--revoke", "finish")
+        self.assertEqual(installed("127.0.0.2"), wanted)
+        defaults = source.read_text()
+        source.write_text("workers = 2\n" + defaults)
+        self.assertEqual(installed()["workers"], 2)
+        source.write_text(defaults)
+        self.assertNotIn("workers", installed())
+
     @support.long
     def test_another_run_changes_only_what_it_is_asked_to(self) -> None:
         first = self.henge("init", "cache1", "cache2", "cache3", "--app", "shop")

@@ -232,6 +232,21 @@ class RotationTest(Bundles):
         self.assertTrue(self.gateway_admits("shop", password))
         self.assertFalse(self.gateway_admits("reports", PASSWORD))
 
+    def test_a_new_gateway_key_is_reported_and_bundles_belong_to_the_user_of_sudo(self) -> None:
+        self.start(1, "--app", "shop")
+        user = 65534 if os.geteuid() == 0 else os.geteuid()
+        self.launcher = ("env", f"SUDO_UID={user}")
+        node = ("-n", self.socket_of(1))
+        said = " ".join(self.henge("app", "rotate", "shop", "--gateway-key", *node).split())
+        self.assertIn("added a gateway key for shop", said)
+        self.assertIn("'henge app rotate shop --gateway-key --finish'", said)
+        self.henge("app", "add", "news", *node)
+        os.chown(self.source, user, -1)
+        self.henge("app", "export", *node)
+        for name in ("shop.bundle", "news.bundle", "henge-cluster/news.bundle", "henge-cluster/apps/news"):
+            status = (self.top / name).stat()
+            self.assertEqual((status.st_uid, status.st_mode & 0o77), (user, 0), name)
+
     def test_a_new_gateway_key_changes_no_installed_setting(self) -> None:
         self.start(1, "--app", "shop")
         source, installed = self.source / "apps/shop/gateway.toml", self.top / "web/gateway-shop.toml"

@@ -124,6 +124,8 @@ class HostsTest(ClusterTest):
         self.assertIn("on the other nodes", self.shell(caches[0], "henge setup node.bundle --timeout 5s", code=124))
         for output in self.on_all(caches[:3], set_up_node):
             self.assertIn("the node serves", output)
+        without_sudo = "setpriv --reuid=65534 --regid=65534 --clear-groups henge status"
+        self.assertIn("use sudo", self.shell(caches[0], without_sudo, code=5))
         deliver("shop", web)
         # As sudo does for the user who runs the application.
         self.shell(web, "SUDO_GID=65534 henge setup shop.bundle")

@@ -106,6 +106,8 @@ package struct CommandContext: Sendable {
     package var checkRestart: @Sendable (SettingsReport, ClusterStatus) throws -> Bool = { _, _ in false }
     /// The admin sockets of this machine where a node answers to this user.
     package var adminSockets: @Sendable () -> [String] = { [] }
+    /// An admin socket of the package's units that this user has no permission for.
+    var deniedSocket: @Sendable () -> String? = { nil }
     /// The terminal, for commands that draw on it; nil where there is none.
     var screen: Screen?
     /// The current size of the terminal at standard output.

@@ -51,7 +51,17 @@ extension CommandContext {
         context.adminSockets = { [host = context.host] in
             adminSocket(by: environment).map { [$0] } ?? adminSockets(in: host.socketParents)
         }
+        context.deniedSocket = { firstDeniedSocket(in: "/run/henge") }
         return context
+    }
+
+    private static func firstDeniedSocket(in parent: String) -> String? {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: parent)) ?? []
+        for name in names.sorted() {
+            let path = "\(parent)/\(name)/\(NodeSettings.adminSocketName)"
+            if access(path, W_OK) != 0, errno == EACCES { return path }
+        }
+        return nil
     }
 
     /// The socket of a running node that was started with these variables, as in a container.

@@ -5,13 +5,27 @@ import Reactor
 
 /// File operations for secrets. Their errors name the path.
 enum Files {
-    /// The mode and group of a file.
+    /// The mode, group and owner of a file.
     struct Access {
         /// For the user who runs the command only.
         static let `private` = Access(mode: 0o600)
 
         var mode: mode_t
         var group: gid_t?
+        /// Nil for this process's user, who also keeps the file if the file system refuses the change.
+        var owner: uid_t?
+    }
+
+    /// The user who has run this command with sudo; nil without sudo.
+    static var sudoUser: uid_t? {
+        guard geteuid() == 0, let text = getenv("SUDO_UID") else { return nil }
+        return uid_t(String(cString: text))
+    }
+
+    /// Whether a file or directory belongs to that user.
+    static func belongs(_ path: String, to user: uid_t) -> Bool {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_uid == user
     }
 
     /// The longest file that is read, in bytes.
@@ -46,6 +60,7 @@ enum Files {
             let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
             guard descriptor >= 0 else { throw SystemError.last(operation) }
             defer { close(descriptor) }
+            if let owner = access.owner { _ = fchown(descriptor, owner, .max) }
             guard fchown(descriptor, .max, access.group ?? .max) == 0, fchmod(descriptor, access.mode) == 0,
                 WholeFile.write(bytes, to: descriptor), fsync(descriptor) == 0, rename(temporary, path) == 0
             else {

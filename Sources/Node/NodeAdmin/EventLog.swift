@@ -65,7 +65,7 @@ package final class EventLog: Sendable {
             }
         case .refusedByNode(let name, let address):
             logger.error(
-                "a node refuses this gateway, so requests for its keys fail; check its gateways file and its link limit",
+                "a node refuses this gateway, so requests for its keys fail; check its gateway keys and its link limit",
                 metadata: ["member": "\(name)", "address": "\(address)"]
             )
         case .gatewayTimeouts(let address):

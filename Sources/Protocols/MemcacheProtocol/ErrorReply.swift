@@ -179,7 +179,7 @@ public enum ErrorReply: UInt8, Sendable, CaseIterable {
         case .noPrimary: "SERVER_ERROR no node holds this key now; try again\r\n"
         case .nodeLost: "SERVER_ERROR a node was lost; the command may have taken effect\r\n"
         case .abandoned: "SERVER_ERROR write was overdue when the client closed; the key may have been deleted\r\n"
-        case .gatewayDenied: "SERVER_ERROR the gateway's key does not allow this; check the nodes' gateways file\r\n"
+        case .gatewayDenied: "SERVER_ERROR the gateway's key does not allow this; see 'henge gateway-key list'\r\n"
         case .busy: "SERVER_ERROR busy; try again\r\n"
         case .flushFailed: "SERVER_ERROR some slices could not be flushed; try again\r\n"
         case .listingFailed: "SERVER_ERROR some slices could not be listed; try again\r\n"

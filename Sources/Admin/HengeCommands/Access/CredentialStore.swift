@@ -70,7 +70,10 @@ struct CredentialStore {
             outcome = try await client.admin(in: context).post(api.credentialsAdd, request)
         }
         if let secret { context.output(secret + "\n") }
-        try finish("added \(name) to \(owner)", outcome, isAside: secret != nil)
+        // The name may exist already, with another secret.
+        var what = "a \(kind) for \(name)"
+        if kind == .user { what = line.hasSuffix(" -") ? "the user \(name)" : "a password for \(name)" }
+        try finish("added \(what) to \(owner)", outcome, isAside: secret != nil)
     }
 
     /// - Parameter select: throws if there is nothing to revoke.

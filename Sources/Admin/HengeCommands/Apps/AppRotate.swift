@@ -75,7 +75,8 @@ struct AppRotate: ContextCommand {
         try await store.add(fields.joined(separator: " "), named: name, printing: gatewayKey ? nil : secrets.password)
         let step =
             gatewayKey ? "run 'sudo henge setup \(path)' on each host of \(name)" : "switch \(name) to this password"
-        context.remark("next, \(step), and then run 'henge app rotate \(name) --finish'")
+        let options = gatewayKey ? "--gateway-key --finish" : "--finish"
+        context.remark("next, \(step), and then run 'henge app rotate \(name) \(options)'")
         return .done
     }
 }

@@ -16,6 +16,8 @@ struct AdminClient: Sendable {
     let deadline: Deadline
     /// What the node's certificate must cover; nil for the host of `place`.
     var serverName: String?
+    /// The admin socket that this user has no permission for, if `place` is only the fallback for it.
+    var deniedSocket: String?
 
     /// The same for another node.
     func at(_ place: AdminPlace, serverName: String? = nil) -> AdminClient {
@@ -117,6 +119,12 @@ struct AdminClient: Sendable {
         } catch {
             if deadline.hasPassed || (error.isTimeout && left <= milliseconds) {
                 throw CommandError(.timedOut, "node \(place) did not respond within \(deadline.text)")
+            }
+            if let deniedSocket {
+                throw CommandError(
+                    .unreachable,
+                    "cannot reach node unix:\(deniedSocket): permission denied; use sudo, or join the group henge"
+                )
             }
             var failure = CommandError(.unreachable, "cannot reach node \(place): \(error)")
             if error.isRebuff, case .address(let address) = place { failure.doubtfulAddress = address }

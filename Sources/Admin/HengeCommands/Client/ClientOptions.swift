@@ -43,13 +43,16 @@ struct ClientOptions: ParsableArguments {
     func admin(in context: CommandContext) throws(CommandError) -> AdminClient {
         let token = context.environment["HENGE_TOKEN"].flatMap { $0.isEmpty ? nil : $0 }
         let user = context.environment["SUDO_USER"] ?? context.environment["USER"]
-        return AdminClient(
+        var client = AdminClient(
             place: try place(in: context),
             authority: ca ?? context.environment["HENGE_CA"].flatMap { $0.isEmpty ? nil : $0 },
             token: token,
             user: user,
             deadline: try deadline()
         )
+        let isNamed = node != nil || context.environment["HENGE_NODE"]?.isEmpty == false
+        if !isNamed, case .address = client.place { client.deniedSocket = context.deniedSocket() }
+        return client
     }
 
     private func place(in context: CommandContext) throws(CommandError) -> AdminPlace {

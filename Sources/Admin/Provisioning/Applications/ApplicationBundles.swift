@@ -51,7 +51,8 @@ struct ApplicationBundles: ApplicationFiles {
                 "\(path) exists, and is no bundle of \(name) in this cluster; nothing was changed: pass another --bundle"
             )
         }
-        try Files.write(bundle.archive(unixSeconds: time(nil)), to: path)
+        let access = Files.Access(mode: 0o600, owner: Files.sudoUser)
+        try Files.write(bundle.archive(unixSeconds: time(nil)), to: path, access)
     }
 
     func export(_ applications: ExportedApplications, to directory: String?) throws -> [String] {

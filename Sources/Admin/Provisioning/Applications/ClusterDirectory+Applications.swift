@@ -8,6 +8,12 @@ import Settings
 // The directory's copy of the cluster's list, which only a new cluster uses, and the files of its applications.
 
 extension ClusterDirectory {
+    private static let standInComment = """
+        # This directory was rebuilt, so this file began with the defaults. Installed gateways keep their settings until
+        # you edit it. Include your earlier changes in the first edit.
+
+        """
+
     /// Nil in a directory of release 0.7, until `henge app export`.
     func list() throws -> ApplicationList? {
         has(File.access.rawValue) ? try ApplicationList(file: read(File.access.rawValue), name: "\(path)/access") : nil
@@ -63,13 +69,17 @@ extension ClusterDirectory {
             // An application that was removed and added again may have another port.
             if !isKnown || (before?[name]?.added ?? record.added) != record.added, record.port > 0 {
                 changed[Self.name(.access, of: name)] = ApplicationList().fileText
-                changed[Self.name(.gatewaySettings, of: name)] =
-                    Inventory.gatewaySettings(
-                        of: name,
-                        port: Int(record.port),
-                        cluster: inventory.name,
-                        seeds: inventory.seeds
-                    )
+                var settings = Inventory.gatewaySettings(
+                    of: name,
+                    port: Int(record.port),
+                    cluster: inventory.name,
+                    seeds: inventory.seeds
+                )
+                if !isKnown, inventory.standInSettings != nil {
+                    settings = Self.standInComment + settings
+                    inventory.standInSettings?[name] = Array(settings.utf8).sha256
+                }
+                changed[Self.name(.gatewaySettings, of: name)] = settings
             }
             if isKnown,
                 let password = try? read(Self.passwordName(of: name)).split(whereSeparator: \.isWhitespace).first,

@@ -20,6 +20,8 @@ struct SetupBundle {
         var group: String?
         /// True if its settings are only for a first installation, because its author did not know the gateways' settings.
         var keepsSettings: Bool?
+        /// True if a gateway that keeps its settings still takes the bundle's seeds, because they have changed.
+        var replacesSeeds: Bool?
     }
 
     /// The files, by their names in a bundle and in the directory of `henge init`.

@@ -92,6 +92,7 @@ struct ClusterDirectory {
     mutating func recover(from bundle: SetupBundle) throws {
         inventory = try Inventory(recovering: bundle)
         for (file, text) in bundle.files { changed[file.rawValue] = text }
+        inventory.standInSettings = [:]
         if let list = try list() { try adopt(list) }
         inventory.leakedKeys = []
         try Revocation.addAuthority(to: &self)
@@ -153,6 +154,10 @@ struct ClusterDirectory {
     ///
     /// - Returns: all bundles, the nodes' first, and whether each one is new.
     mutating func save() throws -> [(bundle: SetupBundle, isNew: Bool)] {
+        for (application, hash) in inventory.standInSettings ?? [:] {
+            let text = try? read(Self.settingsName(of: application))
+            if Array((text ?? "").utf8).sha256 != hash { inventory.standInSettings?[application] = nil }
+        }
         let revision = Inventory.nextRevision(after: inventory.revision)
         let bundles = try ([nil] + inventory.applications).map { application in
             let made = try bundle(for: application, revision: revision)
@@ -160,34 +165,46 @@ struct ClusterDirectory {
             return (bundle: made, isNew: present?.hasContent(of: made) != true)
         }
         let inventoryPath = "\(path)/\(Inventory.fileName)"
+        // A run with sudo must not lock the user out of their own directory.
+        var access = Files.Access.private
+        if let user = Files.sudoUser, Files.belongs(path, to: user) { access.owner = user }
         if isNew {
             guard chmod(path, 0o700) == 0 else {
                 throw CommandError(.usage, "cannot make \(path) private: pass a --directory that belongs to you")
             }
-            try Files.write(Files.json(inventory), to: inventoryPath)
+            try Files.write(Files.json(inventory), to: inventoryPath, access)
         }
-        if !inventory.applications.isEmpty { try Files.makeDirectory("\(path)/apps") }
-        for application in inventory.applications { try Files.makeDirectory("\(path)/apps/\(application)") }
+        for application in inventory.applications {
+            for directory in ["\(path)/apps", "\(path)/apps/\(application)"] {
+                let isMissing = !Files.exists(directory)
+                try Files.makeDirectory(directory)
+                if isMissing, let owner = access.owner { _ = lchown(directory, owner, .max) }
+            }
+        }
         for (name, text) in changed.sorted(by: { $0.key < $1.key }) {
-            try Files.write(Array(text.utf8), to: "\(path)/\(name)")
+            try Files.write(Array(text.utf8), to: "\(path)/\(name)", access)
         }
         if isNew || bundles.contains(where: \.isNew) { inventory.revision = revision }
-        if inventory != saved { try Files.write(Files.json(inventory), to: inventoryPath) }
+        if inventory != saved { try Files.write(Files.json(inventory), to: inventoryPath, access) }
         for (bundle, isNew) in bundles where isNew {
-            try Files.write(bundle.archive(unixSeconds: time(nil)), to: "\(path)/\(bundle.fileName)")
+            try Files.write(bundle.archive(unixSeconds: time(nil)), to: "\(path)/\(bundle.fileName)", access)
         }
         for name in removedFiles { try Files.remove("\(path)/\(name)") }
         return bundles
     }
 
     private func bundle(for application: String?, revision: Int) throws -> SetupBundle {
-        let manifest = SetupBundle.Manifest(
+        var manifest = SetupBundle.Manifest(
             cluster: inventory.name,
             revision: revision,
             application: application,
             nodes: application == nil ? inventory.nodes : nil,
             group: application == nil ? inventory.group : nil
         )
+        if let application, inventory.standInSettings?[application] != nil {
+            manifest.keepsSettings = true
+            if inventory.outdatedSeeds != nil { manifest.replacesSeeds = true }
+        }
         func adjusted(_ file: inout SettingsFile) throws { try adjust(&file, of: application) }
         return try SetupBundle(manifest, adjust: adjusted) { file in
             let name = Self.name(file, of: application)

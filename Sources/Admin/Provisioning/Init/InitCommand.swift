@@ -146,8 +146,10 @@ struct InitCommand: ContextCommand {
             } else {
                 try apply(change, to: &cluster, context)
             }
+            let previous = try? SetupBundle(reading: "\(path)/\(SetupBundle.fileName(application: nil))")
             let bundles = try cluster.save()
-            context.output(try summary(of: cluster, bundles).map { PlainText.safe($0) + "\n" }.joined())
+            let lines = try summary(of: cluster, bundles, previous: previous)
+            context.output(lines.map { PlainText.safe($0) + "\n" }.joined())
         }
         return .done
     }
@@ -200,9 +202,21 @@ struct InitCommand: ContextCommand {
         return change
     }
 
+    /// The nodes that need the nodes' bundle. The members take a new certificate from any one that has it.
+    private func targets(of bundle: SetupBundle, after previous: SetupBundle?) -> String {
+        guard let previous, revoke == nil, bundle[.access] != nil else { return "each node" }
+        let differing: [SetupBundle.File] = bundle.files.filter { previous[$0.file] != $0.text }.map { $0.file }
+        guard differing == [.certificate] else { return "each node" }
+        let known = previous.manifest.nodes ?? []
+        let added = (bundle.manifest.nodes ?? []).filter { !known.contains($0) }
+        return added.isEmpty ? "any one node" : added.joined(separator: ", ")
+    }
+
+    /// - Parameter previous: the nodes' bundle before this run.
     private func summary(
         of cluster: ClusterDirectory,
-        _ bundles: [(bundle: SetupBundle, isNew: Bool)]
+        _ bundles: [(bundle: SetupBundle, isNew: Bool)],
+        previous: SetupBundle?
     ) throws -> [String] {
         let (path, nodes, group) = (cluster.path, cluster.inventory.nodes, cluster.inventory.group)
         let hasChanged = bundles.contains(where: \.isNew)
@@ -273,7 +287,7 @@ struct InitCommand: ContextCommand {
                     "  henge setup \(bundle.fileName) --node \($0) --directory ~/henge-\($0) --detach"
                 }
             } else {
-                lines.append("  sudo henge setup \(bundle.fileName)    # on each node")
+                lines.append("  sudo henge setup \(bundle.fileName)    # on \(targets(of: bundle, after: previous))")
             }
         }
         if revoke == nil, let leaked = cluster.inventory.leakedKeys {

@@ -39,6 +39,9 @@ struct Inventory: Codable, Equatable {
     var outdatedSeeds: [String: [String]]?
     /// The SHA-256 of each gateway key that must be gone before a `Revocation` ends; nil unless one is in progress.
     var leakedKeys: [String]?
+    /// By application, the SHA-256 of the default `gateway.toml` that stands in for a lost one, until the operator edits it.
+    /// Nil unless the directory was rebuilt.
+    var standInSettings: [String: String]?
 
     init(port: Int) {
         (name, self.port) = ("henge-" + [UInt8].random(6).hexadecimal, port)

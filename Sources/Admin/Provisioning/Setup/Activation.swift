@@ -94,7 +94,8 @@ struct Activation {
 
     func waitUntilServing() async throws {
         try await wait { instance.application == nil ? await obstacleOfNode() : await obstacleOfGateway() }
-        say("\(instance.title) serves at \(settings.clientText)")
+        let role = settings.isWitness ? "is a witness, and serves no clients" : "serves at \(settings.clientText)"
+        say("\(instance.title) \(role)")
     }
 
     /// Nil if the process does not respond, or is a gateway.

@@ -1,3 +1,4 @@
+import ClusterCore
 import HengeCommands
 import Settings
 
@@ -92,6 +93,9 @@ struct Installation {
         var settings = kept ?? instance.settingsFile(of: bundle, node: node, socket: socket)
         if kept != nil {
             settings.set("cluster.gateway-key-file", to: .string(instance.path(of: .gatewayKey)))
+            if manifest.replacesSeeds == true {
+                settings.set("cluster.seeds", to: .list(bundle.settings.seeds.map { $0.description }))
+            }
             try socket?.applyGivenGroup(to: &settings)
             if previous?.zone != nil { settings.remove("zone") }
         }

@@ -18,11 +18,16 @@ extension ClusterCondition {
     }
 
     private var reservationWarnings: [String] {
-        guard hasReservations, case let owners = tiers(where: { _ in true }), !owners.isEmpty else { return [] }
+        var remedies: [String] = hasReserveSetting ? ["remove store.reserve on all nodes"] : []
+        if !reservingApplications.isEmpty {
+            let names = reservingApplications.joined(separator: ", ")
+            remedies.append("run 'henge app set APP --reserve default' for \(names)")
+        }
+        guard !remedies.isEmpty, case let owners = tiers(where: { _ in true }), !owners.isEmpty else { return [] }
         return [
             """
             reservations are suspended, because \(Self.list(owners)) \(owners.count == 1 ? "has" : "have") a disk tier: \
-            remove disk.path there, or store.reserve on all nodes
+            remove disk.path there, or \(remedies.joined(separator: " and "))
             """
         ]
     }

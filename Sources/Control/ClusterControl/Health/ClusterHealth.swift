@@ -130,8 +130,12 @@ package struct ClusterCondition: Hashable, Sendable {
     var blockedPrimaries: [BlockedPrimary] = []
     /// This node's deployment has asked for a zone, whether or not it got one.
     package var isZoneExpected = false
-    /// Whether the cluster's settings have any, even if they are suspended.
-    var hasReservations = false
+    /// Whether `store.reserve` is set, even if reservations are suspended.
+    var hasReserveSetting = false
+    /// The applications that have a reservation of their own, even if it is suspended.
+    var reservingApplications: [String] = []
+    /// This node was installed from a bundle of `henge init`.
+    var isFromInit = false
     /// Sick members first, then broken links.
     package var impairments: [Impairment] = []
     var slowMembers: SlowMembers?
@@ -307,7 +311,11 @@ package struct ClusterCondition: Hashable, Sendable {
             )
         }
         if members.count(where: { !$0.isWitness }) == 1 {
-            return risk("no replicas: start a second node", "run 'henge serve --seeds ADDRESS' on another machine")
+            let advice =
+                isFromInit
+                ? "run 'sudo henge setup node.bundle' on another machine, after 'henge init HOST' if it is a new one"
+                : "run 'henge serve --seeds ADDRESS' on another machine"
+            return risk("no replicas: start a second node", advice)
         }
         if replicas == 0 {
             return risk("no replicas: any node failure loses items", "set cluster.replicas to 1 on all nodes")

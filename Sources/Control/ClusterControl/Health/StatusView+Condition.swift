@@ -1,3 +1,4 @@
+import Accounts
 import ClusterCore
 import ClusterLog
 import Membership
@@ -94,9 +95,10 @@ extension StatusView {
             """
         }
         condition.strangers = cluster.membership.strangers(now: now.instant)
-        condition.hasReservations = !cluster.profiles.settings.reservations.addingExplicit(
-            of: cluster.applications.list
-        ).list.isEmpty
+        condition.hasReserveSetting = !cluster.profiles.settings.reservations.list.isEmpty
+        let reserving = cluster.applications.list.existing.filter { $0.options.permille > 0 }
+        condition.reservingApplications = reserving.map { $0.name }
+        condition.isFromInit = cluster.configuration.changeable.access.isFromInit
         condition.settingsBeingAdopted = settingsBeingAdopted(cluster, now: now.instant)?.text
         if condition.unserved > 0 { condition.awaitedSlices = awaitedSlices(cluster, now: now.instant) }
         condition.quorumTrouble = quorumTrouble(cluster, now: now.instant)

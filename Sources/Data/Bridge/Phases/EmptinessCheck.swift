@@ -23,8 +23,11 @@ struct EmptinessCheck {
             case .success(let items):
                 if items.keys.allSatisfy({ $0 == Self.markerName }) { writeMarker(start) } else { readMarker() }
             case .failure(let error):
-                let text =
-                    "cannot list Henge's keys to check that it is empty (\(error)); allow listings, or pass --allow-items"
+                let text = """
+                    cannot list Henge's keys to check that it is empty (\(error)); an application's gateway may not list \
+                    keys, so run 'henge flush --tenant APP' at a node unless a bridge already serves from that tenant, and \
+                    then pass --allow-items
+                    """
                 completion(BridgeError(.notEmpty, text))
             }
         }
