@@ -9,7 +9,7 @@ import socket
 import struct
 
 import support
-from harness.gateways import add_key
+from harness.gateways import WITHOUT_LOCAL_READS, Gateway, add_key
 from harness.nodes import Cluster, generate_key
 from test_gateway import Gateways, soon
 from test_users import PASSWORD
@@ -55,7 +55,9 @@ class GatewayOperationsTest(Gateways):
         self.add_teams()
         key = add_key(support.henge, self.keys, "web", "--tenants", "shop")
         cluster = self.cluster(arguments=(*self.sealed, "--gateways-file", str(self.keys), "--reads", "nearest"))
-        gateway = self.gateway(cluster, "--gateway-key-file", key, "--users-file", self.file, "--workers", 2)
+        arguments = ["--gateway-key-file", str(key), "--users-file", str(self.file), "--workers", "2"]
+        # Local reads are reported with the next request for a lease, so the last ones would be missing.
+        gateway = self.enterContext(Gateway(cluster, arguments=arguments, launcher=WITHOUT_LOCAL_READS))
         shop, blog = (self.talk(gateway.client, (user, PASSWORD)) for user in ("shop", "blog"))
 
         def use() -> None:
