@@ -134,7 +134,8 @@ class TenantStatisticsTest(Gateways):
             return [{name for name in cluster.metrics(node.name, 20) if "_tenant_" in name} for node in cluster.nodes]
 
         before = series()
-        self.assertLess(len(before[0]), 100 * 45)
+        # A tenant has 43 series of statistics, and one for each of the four causes of bad health.
+        self.assertLess(len(before[0]), 100 * 48)
         for turn in range(5):
             use(turn)
         until("exact counts", lambda: total(cluster, "henge_tenant_requests_total") == 5 * 3 * len(clients))
