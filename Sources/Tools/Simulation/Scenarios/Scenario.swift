@@ -137,7 +137,7 @@ package struct Scenario: Sendable {
         case slowThread(UInt64, [Int])
         /// Within so many milliseconds every slice takes writes.
         case awaitWrites(UInt64)
-        /// Within so many milliseconds, the node has left its side of a split and begins to report what it wrote there.
+        /// Waits up to so many milliseconds until the node has left its side of a split, and begins to report what it wrote there.
         case awaitReport(Int, UInt64)
         /// The wall clock jumps to so many milliseconds ahead; 0 corrects it.
         case setClock(Int, Int64)

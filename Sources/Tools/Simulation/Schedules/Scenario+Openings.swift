@@ -51,7 +51,8 @@ extension Scenario {
             """,
             """
             nodes=2 partition=available pauses=60; moveClients n2; run 200; partition n1 | n2; run 6000; heal; settle 20000; \
-            expectContinued n2; moveClients
+            expectContinued n2; partition n1 | n2; run 6000; heal; awaitReport n1 5000; pause n2; moveClients n1; run 6000; \
+            resume n2; settle 20000; moveClients
             """,
             """
             \(three) program=6 finalizeDelay=1000; holdUpgrade n1; \(roll.joined(separator: "; ")); resumeUpgrade \(node); \
