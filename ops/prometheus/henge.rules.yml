@@ -196,8 +196,9 @@ groups:
       # Every node reports the whole cluster. The range bridges the pauses of a client that retries seldom.
       - alert: HengeApplicationUnhealthy
         expr: |
-          max by (job, cluster, tenant, cause) (
-            max_over_time(henge_tenant_unhealthy[1m]) * on (job, instance) group_left (cluster) henge_node_info) > 0
+          max by (job, namespace, cluster, tenant, cause) (
+            max_over_time(henge_tenant_unhealthy[1m])
+            * on (job, instance) group_left (namespace, cluster) henge_node_info) > 0
         for: 3m
         labels: {severity: warning}
         annotations:
