@@ -36,7 +36,8 @@ STATES = {
     "one node alone": Row("at risk", 0, 3, "all", "AtRisk"),
     "one of three dead": Row("at risk", 0, 3, "all", "AtRisk NodeMissing ShortOfCopies"),
     "split, the larger side": Row("at risk", 0, 3, "all", "AtRisk Down NodeMissing ShortOfCopies"),
-    "no way between two of three": Row("degraded", 3, 3, "some", "AtRisk Degraded ShortOfCopies"),
+    # The third node is degraded too, because it knows of slices that cannot take writes.
+    "no way between two of three": Row("degraded", 3, 3, "some", "Degraded ShortOfCopies"),
     "two of five dead at once": Row("at risk", 0, 3, "all", "AtRisk NodeMissing ShortOfCopies"),
     "split, the smaller side": Row("down", 3, 3, "none", "AtRisk Down NodeMissing ShortOfCopies"),
     "two of three dead": Row("down", 3, 3, "none", "Down NodeMissing ShortOfCopies"),

@@ -118,14 +118,17 @@ class UnitsTest(Units):
         self.inside("systemctl", "stop", "henge.target")
         self.wait_for("henge@n1", "dead")
 
+    def copy_postinst(self) -> None:
+        shutil.copy(UNITS.parent / "debian/postinst", self.root / "root")
+        (self.root / "usr/lib/henge").mkdir(exist_ok=True)
+        shutil.copy(UNITS / "open-host-clock", self.root / "usr/lib/henge")
+
     def test_an_upgrade_of_the_package_enables_the_units_that_0_6_had_enabled(self) -> None:
         self.settings("n1")
         wants = self.root / "etc/systemd/system/henge.target.wants"
         wants.mkdir()
         (wants / "henge@n1.service").symlink_to("/etc/systemd/system/henge@.service")
-        shutil.copy(UNITS.parent / "debian/postinst", self.root / "root")
-        (self.root / "usr/lib/henge").mkdir(exist_ok=True)
-        shutil.copy(UNITS / "open-host-clock", self.root / "usr/lib/henge")
+        self.copy_postinst()
         self.assertEqual(self.inside("sh", "/root/postinst", "configure", "0.6.0"), "")
         self.assertEqual(self.inside("systemctl", "is-enabled", "henge.target"), "enabled")
         self.inside("systemctl", "disable", "henge.target")
@@ -209,7 +212,7 @@ class UnitsTest(Units):
     @support.long
     def test_an_upgrade_of_the_package_restarts_a_node_only_if_the_policy_allows_it(self) -> None:
         self.served_at()
-        shutil.copy(UNITS.parent / "debian/postinst", self.root / "root")
+        self.copy_postinst()
         policy = self.root / "usr/sbin/policy-rc.d"
         for code, restarts in ((101, 0), (0, 1)):
             policy.unlink(missing_ok=True)
@@ -352,7 +355,7 @@ class UnitsTest(Units):
             command = ["setpriv", "--reuid=65534", "--clear-groups", "henge", "drain", "henge", "-n", place]
             self.assertIn(words, self.inside(*command))
         events = self.inside("henge", "events")
-        self.assertRegex(events, "drain henge by - from 127.0.0.1: .*role operate")
+        self.assertRegex(events, "drain by - from 127.0.0.1: .*role operate")
         # Or the service manager hands over a key that only root can read.
         self.assertEqual(self.inside("systemctl", "stop", "henge"), "")
         self.inside("sh", "-c", f"chown root:root {key} && chmod 600 {key}")
@@ -412,7 +415,7 @@ tls-key = "/etc/henge/admin.pem"
             self.assertEqual(done.returncode, 0 if token == reader else 4)
         events = self.inside("henge", "events")
         for words in ("needs a token", "no such token", "reader has the role read"):
-            self.assertRegex(events, f"forget henge by .* from {NETWORK}254.*{words}")
+            self.assertRegex(events, f"forget by .* from {NETWORK}254.*{words}")
         self.assertGreaterEqual(events.count(f"from {NETWORK}254"), tries - 3)
         # Values are behind the client port only, and there whoever has not logged in gets none.
         talk = Talk((place, 11_211))
