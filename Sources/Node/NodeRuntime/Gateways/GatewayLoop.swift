@@ -130,7 +130,9 @@ final class GatewayLoop {
                 receive(.failed("\(error)"))
             }
         case .disconnect: call?.close()
-        case .send(let request): call?.send(request)
+        case .send(let request):
+            // A node can attribute a report only after it has the gateway's first summary.
+            call?.send(request) { reporter.advance(to: now, on: call) }
         case .adoptUsers(let part, let level):
             shared.admissions.update({ $0.list.follow(part) }, enforce: shared.enforce)
             for worker in shared.workers { worker.post(.accessLevel(level)) }

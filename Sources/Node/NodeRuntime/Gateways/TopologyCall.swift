@@ -60,11 +60,15 @@ final class TopologyCall: EventHandler {
         }
     }
 
-    func send(_ request: TopologyRequest) {
+    /// - Parameter sendNews: runs before a request that has a report.
+    func send(_ request: TopologyRequest, after sendNews: () -> Void) {
         var request = request
         // The first request may go to a node of another cluster.
-        if request.knownVersion != 0 { request.report = shared.takeGatewayReport() }
         takesNews = request.knownVersion != 0
+        if takesNews {
+            sendNews()
+            request.report = shared.takeGatewayReport()
+        }
         request.append(to: &output.buffer)
         flush()
     }
