@@ -190,8 +190,9 @@ final class GatewayConnections {
             worker.shared.gateways.refusedCount.add(1, ordering: .relaxed)
             return close(connection)
         }
-        if let report = connection.link.takeReport() { note(report, of: connection) }
+        // The report needs the summary that came before it.
         for news in connection.link.takeNews() { note(news, of: connection) }
+        if let report = connection.link.takeReport() { note(report, of: connection) }
         if consumed == bytes.count {
             connection.input.removeAll(shrinkingTo: 2 * GatewayConnection.readBytesMax)
         } else {
