@@ -280,7 +280,8 @@ class ConnectionTest(ClusterTest):
     # The timers that cork replies and send reads to a replica decide.
     @support.quiet
     def test_answers_leave_together_but_do_not_wait_for_a_silent_node(self) -> None:
-        cluster = self.cluster(3)
+        # With local reads, n1 would not ask n2 at all.
+        cluster = self.cluster(3, arguments=("--near-memory", "0"))
         here, both = cluster.node("n1"), get_held_by(cluster, "n1") + get_held_by(cluster, "n2")
         client = self.connect(here)
         for _ in range(500):
