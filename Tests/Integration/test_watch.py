@@ -124,7 +124,9 @@ class InspectionTest(Gateways):
         client = self.talk(str(path))
         self.assertEqual((client.set("cart", "1"), client.ask("delete cart")), ("STORED", "DELETED"))
         for place, words in ((own, ()), (admin, ("--tenant", "shop"))):
-            report = json.loads(self.henge(place, "key", "cart", *words, "-o", "json").stdout)
+            result = self.henge(place, "key", "cart", *words, "-o", "json")
+            self.assertTrue(result.stdout, result.stderr)
+            report = json.loads(result.stdout)
             self.assertEqual((report["tenant"], report["reason"]), ("shop", "deleted"))
         self.await_line(own, "shop", client, r"g1 +set +stored +1 +(89|90)s +\d+us +- +page:1\n")
 

@@ -81,6 +81,7 @@ final class GatewayLoop {
         advanceLifecycle(now)
         return min(
             follower.nextDeadline,
+            reporter.nextDeadline,
             paths.nextDeadline,
             listeners.nextDeadline,
             clients.nextDeadline,
@@ -98,11 +99,11 @@ final class GatewayLoop {
         case .paused(let number): if pause.noteWorker(pausedIn: number) { lifecycle.clientsPaused(actions: &actions) }
         case .suspect(let peer): paths.suspect(peer, now: now)
         case .question(let tenant, let key, let reply):
-            guard let call, call.takesNews else { return reply(nil) }
+            guard follower.topology.version != 0 else { return reply(nil) }
             guard follower.topology.clusterVersion >= .seventh else {
                 return reply(PeerAnswer(status: 403, "ask a node, or run 'henge upgrade finalize' there first"))
             }
-            reporter.ask(tenant: tenant, key: key, now: now, on: call, reply: reply)
+            reporter.ask(tenant: tenant, key: key, now: now, reply: reply)
         case .log(let event): observer.log(event)
         case .reload(let requester): shared.reload(for: requester, by: observer.reload)
         case .settings(let settings):

@@ -3,8 +3,16 @@ import ClusterCore
 import PeerProtocol
 import Synchronization
 
-/// Sends a gateway's `GatewayNews`. It needs no timer, because the node's heartbeats wake the loop four times a second.
+/// Sends a gateway's `GatewayNews`. Summaries need no timer, because the node's heartbeats wake the loop four times a second.
 struct GatewayReporter {
+    private struct Question {
+        let news: GatewayNews
+        let until: Instant
+        let reply: @Sendable (PeerAnswer?) -> Void
+        /// The connection that has carried it. The next one repeats it.
+        weak var sentOn: TopologyCall?
+    }
+
     private static let summaryMilliseconds: UInt64 = 900
     /// Far less than the longest frame that a node takes from a gateway.
     private static let linesPerFrame = 64
@@ -17,7 +25,7 @@ struct GatewayReporter {
     /// The connection that has had a summary.
     private weak var introduced: TopologyCall?
     /// The questions without an answer. The admin ports' connections limit their number.
-    private var questions: [UInt32: (until: Instant, reply: @Sendable (PeerAnswer?) -> Void)] = [:]
+    private var questions: [UInt32: Question] = [:]
     private var lastQuestion: UInt32 = 0
 
     init(shared: SharedState) { self.shared = shared }
@@ -33,6 +41,10 @@ struct GatewayReporter {
                 silence.map { $0 >= GatewayRoster.silenceMilliseconds ? .returned : .running } ?? .started
             news.append(.summary(summary(ending ?? phase)))
             (introduced, summarizedAt) = (call, now)
+        }
+        for (id, question) in questions where question.sentOn !== call {
+            news.append(question.news)
+            questions[id]?.sentOn = call
         }
         for case .flush(let flush, _) in shared.tenantRegister.takeNotes() { news.append(.flush(flush)) }
         for tenant in shared.withWatchQueues({ $0.subscribedTenants }) {
@@ -53,17 +65,18 @@ struct GatewayReporter {
         advance(to: now, on: call)
     }
 
-    mutating func ask(
-        tenant: String,
-        key: [UInt8],
-        now: Instant,
-        on call: TopologyCall,
-        reply: @escaping @Sendable (PeerAnswer?) -> Void
-    ) {
+    /// `advance` sends the question. It waits while the gateway changes its connection, as it does right after its start.
+    mutating func ask(tenant: String, key: [UInt8], now: Instant, reply: @escaping @Sendable (PeerAnswer?) -> Void) {
         lastQuestion &+= 1
-        questions[lastQuestion] = (now.advanced(byMilliseconds: Self.answerMilliseconds), reply)
-        call.send([.question(id: lastQuestion, tenant: tenant, key: key)])
+        questions[lastQuestion] = Question(
+            news: .question(id: lastQuestion, tenant: tenant, key: key),
+            until: now.advanced(byMilliseconds: Self.answerMilliseconds),
+            reply: reply
+        )
     }
+
+    /// When the oldest question is given up.
+    var nextDeadline: Instant { questions.values.map(\.until).min() ?? .distantFuture }
 
     mutating func finish(_ id: UInt32, _ answer: PeerAnswer?) { questions.removeValue(forKey: id)?.reply(answer) }
 
