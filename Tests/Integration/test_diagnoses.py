@@ -94,7 +94,7 @@ class RereplicationTest(ClusterTest):
         soon("the forecast", lambda: re.search(r"in \d+ s copies only what fits", warnings(cluster)))
         before = cluster.member("n1", via="n1")["items"]
         soon("the end of the delay", lambda: re.search(r"limited to what fits.* in 86[0-5] s", warnings(cluster)))
-        self.assertIn("limited to what fits", findings(cluster))
+        self.assertRegex(cluster.run("doctor", via="n1").stdout, "warning: .*limited to what fits")
         self.assertEqual(cluster.status("n1")["ring"]["members"], 3)
         self.assertEqual(cluster.member("n1", via="n1")["items"], before)
         cluster.run("forget", "n3", "--yes", via="n1")
