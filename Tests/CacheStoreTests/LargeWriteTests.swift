@@ -18,7 +18,7 @@ import Testing
             let write = LargeWrite(hash: hash, key: key, value: bytes)
             let prepared = write.prepare(now: store.now) { body in body(&store.shards[0]) }
             buffer.copyBytes(from: second)
-            LargeWrite.begin(with: prepared, in: &store.shards[0])
+            LargeWrite.begin(with: prepared.map { [$0] } ?? [], in: &store.shards[0])
             between()
             let (version, now) = (store.nextVersion(), store.now)
             let item = ItemView(key: key, value: bytes, version: version, unique: version, hash: hash)

@@ -62,6 +62,17 @@ struct Cleaner: ~Copyable {
         /// The price does not rise beyond this.
         var priceMax = Cleaner.overridingPrice
         var offset = 0
+        /// The state of the record at `offset`.
+        var pause = Pause.none
+    }
+
+    /// Cleaning pauses before a large record that it would compress, so that `CleanerAssistance` can do that without the lock.
+    enum Pause {
+        case none
+        case needsAssistance
+        case isAssisted
+        /// The record has had its assistance.
+        case isOver
     }
 
     /// The records that one write has cleaned since it last gained a free segment.
@@ -75,9 +86,9 @@ struct Cleaner: ~Copyable {
 
     /// A live record of the victim.
     private struct Work {
+        var offset: Int
         var location: UInt64
         var hash: UInt64
-        var bytes: Int
     }
 
     private let inPlace = InPlace()
@@ -115,6 +126,10 @@ struct Cleaner: ~Copyable {
     }
 
     var isCleaning: Bool { victim != nil }
+
+    var needsAssistance: Bool { victim?.pause == .needsAssistance }
+
+    private var isPaused: Bool { needsAssistance || victim?.pause == .isAssisted }
 
     // MARK: For the policy
 
@@ -198,12 +213,12 @@ struct Cleaner: ~Copyable {
         clean(limit: Self.stepRecords, passing: max(multiple, Self.passedPerByte.lowerBound) &* bytes, &items, now)
     }
 
-    /// Gets `count` free segments beyond the reserve. False if cleaning cannot do that.
+    /// Gets `count` free segments beyond the reserve. False if cleaning cannot do that. It cannot wait, so it does not pause.
     mutating func makeFree(_ count: Int, _ items: inout ItemTable, now: Now) -> Bool {
         let wanted = count + reserveCount
         var effort = Effort(best: items.segments.freeCount)
         while items.segments.freeCount < wanted {
-            guard step(towards: wanted, limit: .max, &effort, &items, now) else { return false }
+            guard step(towards: wanted, limit: .max, mayPause: false, &effort, &items, now) else { return false }
         }
         return true
     }
@@ -213,13 +228,14 @@ struct Cleaner: ~Copyable {
     mutating func makeFreeAhead(_ count: Int, _ effort: inout Effort, _ items: inout ItemTable, now: Now) -> Bool {
         let wanted = max(count + reserveCount, Self.lowWater)
         guard items.segments.freeCount < wanted, effort.inVain < Self.effortMax else { return false }
-        return step(towards: wanted, limit: Self.stepRecords, &effort, &items, now)
+        return step(towards: wanted, limit: Self.stepRecords, mayPause: true, &effort, &items, now)
     }
 
     /// Borrows blocks, or cleans a batch of about `limit` records at most. False if `freeCount` cannot be reached.
     private mutating func step(
         towards freeCount: Int,
         limit: Int,
+        mayPause: Bool,
         _ effort: inout Effort,
         _ items: inout ItemTable,
         _ now: Now
@@ -234,6 +250,7 @@ struct Cleaner: ~Copyable {
         let (records, freed) = cleanBatch(
             limit: limit,
             surcharge: effort.examined < Self.examinedMax ? raised : .infinity,
+            mayPause: mayPause,
             &items,
             now
         )
@@ -293,7 +310,7 @@ struct Cleaner: ~Copyable {
                 }
                 begin(Victim(segment: segment, purpose: .demote), &items, now)
             }
-            _ = cleanBatch(limit: 1, &items, now)
+            _ = cleanBatch(limit: 1, mayPause: false, &items, now)
         }
     }
 
@@ -327,7 +344,7 @@ struct Cleaner: ~Copyable {
     /// - Returns: how many it has returned; nil if there was nothing to clean.
     mutating func surrender(_ count: Int, priceMax: Float?, limit: Int, _ items: inout ItemTable, now: Now) -> Int? {
         var left = limit
-        while left > 0, items.segments.freeCount < Self.lowWater + count {
+        while left > 0, !isPaused, items.segments.freeCount < Self.lowWater + count {
             if victim == nil {
                 var next = chooseLossless(&items, now)
                 if next == nil, priceMax != nil { next = chooseEviction(effort: 1, &items, now) }
@@ -339,6 +356,28 @@ struct Cleaner: ~Copyable {
         let returned = account.returnSurplus(of: &items, keepsBatch: false)
         items.counters.surrenderedBytes &+= UInt64(returned * items.layout.segmentBytes)
         return returned == 0 && left == limit ? nil : returned
+    }
+
+    // MARK: Pauses
+
+    /// The location of the record that needs assistance, if any. `resume` must follow.
+    mutating func beginAssistance(_ items: borrowing ItemTable) -> UInt64? {
+        guard needsAssistance else { return nil }
+        victim?.pause = .isAssisted
+        return assistedLocation(items)
+    }
+
+    /// Nil if a write that could not wait has cleaned on.
+    func assistedLocation(_ items: borrowing ItemTable) -> UInt64? {
+        guard let victim, victim.pause == .isAssisted else { return nil }
+        return items.segments.location(segment: victim.segment, offset: victim.offset)
+    }
+
+    /// Cleans the assisted record, and a few more.
+    mutating func resume(_ items: inout ItemTable, now: Now) {
+        victim?.pause = .isOver
+        _ = cleanBatch(limit: 1, &items, now)
+        clean(limit: Self.stepRecords, &items, now)
     }
 
     // MARK: The victim
@@ -430,11 +469,12 @@ struct Cleaner: ~Copyable {
 
     // MARK: Its records
 
-    /// Cleans about `limit` records of the victim, and on until it has passed so many bytes. It stops at the victim's end.
+    /// Cleans about `limit` records of the victim, and on until it has passed so many bytes. It stops at a pause, and at
+    /// the victim's end.
     private mutating func clean(limit: Int, passing bytes: Int = 0, _ items: inout ItemTable, _ now: Now) {
         guard let start = victim?.offset else { return }
         var left = limit
-        while let offset = victim?.offset, left > 0 || offset &- start < bytes {
+        while let offset = victim?.offset, !isPaused, left > 0 || offset &- start < bytes {
             left -= cleanBatch(limit: left > 0 ? left : limit, &items, now).records
         }
     }
@@ -445,10 +485,11 @@ struct Cleaner: ~Copyable {
     private mutating func cleanBatch(
         limit: Int,
         surcharge: Float = 0,
+        mayPause: Bool = true,
         _ items: inout ItemTable,
         _ now: Now
     ) -> (records: Int, freed: Int) {
-        guard let current = victim else { return (1, 0) }
+        guard let current = victim, !(mayPause && isPaused) else { return (1, 0) }
         let movedBefore = items.counters.movedBytes
         var price = min(current.price + surcharge, current.priceMax)
         if current.purpose == .evict, surcharge == 0 {
@@ -457,7 +498,7 @@ struct Cleaner: ~Copyable {
             price = min(price, policies.price(of: number, keptBytesBelow: current.keptBytesBelow, items, now: now))
         }
         let end = Int(items.segments.rows[Int(current.segment)].used)
-        var (records, offset) = (0, current.offset)
+        var (records, offset, pause) = (0, current.offset, Pause.none)
         withUnsafeTemporaryAllocation(of: Work.self, capacity: Self.batchMax) { batch in
             var count = 0
             while offset < end, count < Self.batchMax, records < limit {
@@ -470,7 +511,7 @@ struct Cleaner: ~Copyable {
                 records &+= 1
                 if record.kind == .filler { continue }
                 let hash = items.hash(ofRecord: record)
-                batch[count] = Work(location: location, hash: hash, bytes: bytes)
+                batch[count] = Work(offset: offset &- bytes, location: location, hash: hash)
                 items.index.prefetch(hash)
                 records &+= bytes / Self.bytesPerRecord
                 count &+= 1
@@ -479,62 +520,81 @@ struct Cleaner: ~Copyable {
                 let purpose = batch[position].hash == sparedHash ? .compact : current.purpose
                 // It may have been freed with an earlier record of the batch, because a value's chunks are removed together.
                 if items.segments.record(batch[position].location).kind == .filler { continue }
-                clean(batch[position], purpose, price: price, &items, now)
+                let work = batch[position]
+                let isAssisted = current.pause == .isOver && work.offset == current.offset
+                if !clean(work, purpose, price: price, mayPause: mayPause && !isAssisted, &items, now) {
+                    records -= (offset - work.offset) / Self.bytesPerRecord
+                    (records, offset, pause) = (max(0, records), work.offset, .needsAssistance)
+                    break
+                }
             }
         }
         victim?.offset = offset
+        victim?.pause = pause
         if offset >= end { finish(current.segment, &items) }
         let (passed, moved) = (offset - current.offset, Int(items.counters.movedBytes &- movedBefore))
         return (records &+ 1, records * (passed - moved) / max(1, passed))
     }
 
     /// Moves, demotes or evicts the item of a record. A chunk is kept as long as its item, and they leave together.
-    private mutating func clean(_ work: Work, _ purpose: Purpose, price: Float, _ items: inout ItemTable, _ now: Now) {
+    ///
+    /// - Returns: false if it pauses before the record.
+    private mutating func clean(
+        _ work: Work,
+        _ purpose: Purpose,
+        price: Float,
+        mayPause: Bool,
+        _ items: inout ItemTable,
+        _ now: Now
+    ) -> Bool {
         let (record, slot) = (items.segments.record(work.location), items.slot(ofRecord: work.location, work.hash))
         let (before, head) = (slot.pointee, items.record(slot.pointee))
         if items.isDead(head, work.hash, now) {
             leaveGhost(before, work.hash)
-            return items.reap(slot, work.hash, now)
+            items.reap(slot, work.hash, now)
+            return true
         }
-        if purpose == .demote, demote(slot, work.hash, &items, now) { return }
+        if purpose == .demote, demote(slot, work.hash, &items, now) { return true }
         let number = items.reservation(of: head)
         // An item of another reservation was written before the list changed, and only moves there.
         if purpose == .evict, number == items.reservation(at: work.location) || price >= Self.overridingPrice {
             let keptBytesBelow = victim?.keptBytesBelow ?? 0
             let isKept = !head.isChunked && head.valueBytes < keptBytesBelow
             guard isKept || policies.worth(of: head, slot: before, in: number, items, now: now) > price else {
-                return displace(slot, work.hash, &items, now)
+                displace(slot, work.hash, &items, now)
+                return true
             }
         }
-        let part = record.kind == .chunk ? ChunkRecord(record.raw).index : nil
         let isMain = purpose == .evict || Slot.isMain(before) || Slot.frequency(before) > 1 || head.isFetched
         let place = Place(pool: head.isStub ? .stub : isMain ? .main : .small, reservation: number, expiry: head.expiry)
-        guard let location = move(work, of: head, to: place, purpose, &items, now) else {
-            return displace(slot, work.hash, &items, now)
+        if items.segments.freeCount == 0 { _ = account.borrow(1, .urgent, for: &items) }
+        if purpose == .compress || compresses(items) {
+            if mayPause, items.isSlowToCompress(record, of: head, hash: work.hash, for: place.pool) { return false }
+            items.compressRecord(at: work.location, of: head, hash: work.hash, for: place.pool)
         }
-        if let part { return head.setChunkLocation(part, location) }
-        if isMain, !Slot.isMain(before), items.segments.record(location).isCompressed, compresses(items) {
-            items.compressor.queue.offer(items.segments.record(location), work.hash, frequency: Slot.frequency(before))
-        }
-        slot.pointee = Slot.moved(before, kind: place.pool, frequency: Slot.frequency(before), location: location)
+        move(work, in: slot, to: place, &items, now)
+        return true
     }
 
-    /// Moves a record to the end of a pool, and returns its new location. Nil if there is no room.
+    /// Moves a record to the end of a pool. Without room there, its item leaves.
     private mutating func move(
         _ work: Work,
-        of head: Record,
+        in slot: SlotPointer,
         to place: Place,
-        _ purpose: Purpose,
         _ items: inout ItemTable,
         _ now: Now
-    ) -> UInt64? {
-        if items.segments.freeCount == 0 { _ = account.borrow(1, .urgent, for: &items) }
-        var bytes = work.bytes
-        if purpose == .compress || compresses(items) {
-            items.compressRecord(at: work.location, of: head, hash: work.hash, for: place.pool)
-            bytes = items.segments.record(work.location).byteCount
+    ) {
+        let (record, before) = (items.segments.record(work.location), slot.pointee)
+        let part = record.kind == .chunk ? ChunkRecord(record.raw).index : nil
+        guard let location = items.move(work.location, bytes: record.byteCount, to: place, now: now) else {
+            return displace(slot, work.hash, &items, now)
         }
-        return items.move(work.location, bytes: bytes, to: place, now: now)
+        if let part { return items.record(before).setChunkLocation(part, location) }
+        let moved = items.segments.record(location)
+        if place.pool == .main, !Slot.isMain(before), moved.isCompressed, compresses(items) {
+            items.compressor.queue.offer(moved, work.hash, frequency: Slot.frequency(before))
+        }
+        slot.pointee = Slot.moved(before, kind: place.pool, frequency: Slot.frequency(before), location: location)
     }
 
     // MARK: Demotion and eviction

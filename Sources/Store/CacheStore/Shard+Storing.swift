@@ -20,6 +20,8 @@ extension Shard {
         var frequency: UInt8 = 0
         /// If true, the value is compressed even if the shard has room.
         var wasCompressed = false
+        /// If true, compressing the value is left to the cleaner.
+        var staysPlain = false
         /// If false, the shard's `ItemRules` decide whether the record omits its CAS unique.
         var isUniqueDerived = false
 
@@ -67,7 +69,8 @@ extension Shard {
         }
         let compresses =
             content.wasCompressed
-            || (cleaner.compresses(items) && !items.noteOverwrite(old, with: draft, hash: content.hash))
+            || (cleaner.compresses(items) && !content.staysPlain
+                && !items.noteOverwrite(old, with: draft, hash: content.hash))
         guard bytes <= items.layout.recordBytesMax else {
             return writeChunks(content, compresses: compresses, over: old, now: now)
         }

@@ -1,3 +1,4 @@
+import CacheStore
 import ClusterCore
 import PeerProtocol
 import Testing
@@ -57,6 +58,30 @@ import Testing
         #expect(cluster.isInSync(1))
         #expect(cluster.content(1) == cluster.content(0))
         #expect(cluster.look(1) { $0.counters.resynced } == 1)
+    }
+
+    @Test func `the large values of a part are compressed ahead, and arrive whole`() throws {
+        let cluster = TestCluster(2)
+        cluster.start([0])
+        cluster.nodes[1].shards.withEach { $0.store.compression = .always }
+        for (index, count) in [30_000, 100, 40_000].enumerated() {
+            cluster.request(0, .set, keys[index], String(repeating: "\(index)", count: count))
+        }
+        cluster.offer([0, 1])
+        try cluster.run()
+        var largeCount = 0
+        while cluster.look(1, { $0.replica.resyncs.pulls.resyncCount }) > 0 {
+            cluster.pull(1)
+            try cluster.deliver(cluster.network.removeFirst())
+            for message in cluster.network where message.entry?.kind == .part {
+                largeCount += try message.bytes.withUnsafeBytes { raw in
+                    try EntryFrame(UnsafeRawBufferPointer(rebasing: raw[Frame.headerBytes...])).largeWrites.count
+                }
+            }
+            try cluster.run()
+        }
+        let isEqual = cluster.content(1) == cluster.content(0)
+        #expect(largeCount == 2 && isEqual)
     }
 
     @Test func `a resyncing replica whose inventory is too long for one part resyncs all the same`() throws {

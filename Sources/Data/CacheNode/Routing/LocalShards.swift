@@ -31,7 +31,10 @@ struct LocalShards {
         hash: UInt64,
         _ turn: borrowing Turn
     ) -> UnsafeMutablePointer<ShardPlane> {
-        if frame.value.count < LargeWrite.valueBytesMin { return lock(index) }
+        if frame.value.count < LargeWrite.valueBytesMin {
+            let (bytes, now) = (frame.value.count, turn.now)
+            return table._withUnsafeGuaranteedRef { $0.lock(index, toWrite: bytes, now) }
+        }
         return table.takeUnretainedValue().lock(index, forLarge: frame, hash: hash, turn)
     }
 

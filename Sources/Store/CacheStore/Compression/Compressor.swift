@@ -33,8 +33,8 @@ struct Compressor: ~Copyable {
     var hot: HotValues
     var unread: UnreadValues
     var queue = RecompressionQueue()
-    /// Set only during a `LargeWrite`.
-    var prepared: PreparedValue?
+    /// Set only during a `LargeWrite` or a `CleanerAssistance`.
+    var prepared: [PreparedValue] = []
     /// The dictionaries' bytes by id, for readers.
     let table = UnsafeMutablePointer<UnsafeRawBufferPointer>.allocate(capacity: Self.ids.upperBound + 1)
     private(set) var statistics = CompressionStatistics()
@@ -121,8 +121,10 @@ struct Compressor: ~Copyable {
         bytesMax: Int
     ) -> CompressedBlock? {
         let dictionary = dictionaries[id]
-        if let prepared, let number = prepared.number(of: plain, dictionary: dictionary) {
-            return prepared.block(number, bytesMax: bytesMax)
+        for value in prepared {
+            if let number = value.number(of: plain, dictionary: dictionary) {
+                return value.block(number, bytesMax: bytesMax)
+            }
         }
         let streamBytes = ValueDictionary.streamBytes
         let stream = scratch ?? .allocate(byteCount: streamBytes + plainBytesMax, alignment: 64)
@@ -135,10 +137,21 @@ struct Compressor: ~Copyable {
     /// What compressing a value without the lock needs. Nil if `compress` would probably not try it.
     func prepare(_ value: UnsafeRawBufferPointer, tenant: UInt32, partBytes: Int) -> PreparedValue? {
         let id = current[tenant] ?? 0
-        let dictionary = dictionaries[id]
-        let isFailing = (dictionary?.backoff ?? backoff).isActive(plainBytes: min(partBytes, value.count))
-        guard mode == .always || !(isFailing || Self.looksRandom(value)) else { return nil }
-        return PreparedValue(value, partBytes: partBytes, dictionary: dictionary, dictionaryID: id)
+        guard isPromising(value, partBytes: min(partBytes, value.count), dictionaryID: id) else { return nil }
+        return PreparedValue(value, partBytes: partBytes, dictionary: dictionaries[id], dictionaryID: id)
+    }
+
+    /// What a sample of a longer record would save; 0 if the record would probably stay plain. It counts as no attempt.
+    mutating func savedBytes(ofSample sample: UnsafeRawBufferPointer, of recordBytes: Int, tenant: UInt32) -> Int {
+        let id = current[tenant] ?? 0
+        guard isPromising(sample, partBytes: recordBytes, dictionaryID: id) else { return 0 }
+        let block = makeBlock(sample, dictionaryID: id, bytesMax: sample.count - sample.count / Self.gainShare)
+        return sample.count - (block?.bytes.count ?? sample.count)
+    }
+
+    private func isPromising(_ bytes: UnsafeRawBufferPointer, partBytes: Int, dictionaryID id: Int) -> Bool {
+        let isFailing = (dictionaries[id]?.backoff ?? backoff).isActive(plainBytes: partBytes)
+        return mode == .always || !(isFailing || Self.looksRandom(bytes))
     }
 
     @inline(__always)

@@ -8,6 +8,8 @@ extension ItemTable {
     private static let probeRecords = 32
     private static let probeBytes = 64 << 10
     private static let probeGainShare = 16
+    /// It judges a record that `isSlowToCompress` by so many bytes from its middle.
+    private static let sampleBytes = 8 << 10
 
     // MARK: Values that stay plain
 
@@ -78,6 +80,13 @@ extension ItemTable {
         return compressor.compress(plain, tenant: StoredKey.tenant(of: key), version: version, bytesMax: bytesMax)
     }
 
+    /// Whether `compressRecord` might hold the shard's lock for longer than a write below `LargeWrite` does.
+    @inline(__always)
+    mutating func isSlowToCompress(_ record: Record, of head: Record, hash: UInt64, for pool: Slot.Kind) -> Bool {
+        !record.isStub && !record.isChunked && !record.isCompressed && record.bodyBytes >= LargeWrite.valueBytesMin
+            && !keepsPlain(valueBytes: head.valueBytes, hash: hash, in: pool)
+    }
+
     /// Compresses a live record in place, if it shrinks. The rest of its place becomes a filler.
     ///
     /// - Parameter head: the record itself, or the item that it is a chunk of.
@@ -110,19 +119,32 @@ extension ItemTable {
         guard segment != SegmentTable.none else { return false }
         let (segments, before) = (segments, itemBytes)
         let pool: Slot.Kind = segments.rows[Int(segment)].role == .main ? .main : .small
-        var bytes = 0
+        var (bytes, expectedGain) = (0, 0)
         segments.visitFirst(Self.probeRecords, of: segment) { record, location in
             let oldBytes = record.byteCount
             if !record.isCompressed {
                 let isChunk = record.kind == .chunk
                 let head = isChunk ? self.record(slot(ofChunk: location).pointee) : record
-                // A value that is kept plain says nothing about the others.
-                guard compressRecord(at: location, of: head, hash: hash(head.key), for: head.isFetched ? .main : pool)
-                else { return true }
+                let (hash, pool) = (hash(head.key), head.isFetched ? .main : pool)
+                if isSlowToCompress(record, of: head, hash: hash, for: pool) {
+                    let sample = record.payload.dropFirst((record.bodyBytes - Self.sampleBytes) / 2).prefix(
+                        Self.sampleBytes
+                    )
+                    let tenant = StoredKey.tenant(of: head.key)
+                    let saved = compressor.savedBytes(
+                        ofSample: UnsafeRawBufferPointer(rebasing: sample),
+                        of: record.bodyBytes,
+                        tenant: tenant
+                    )
+                    expectedGain += saved * record.bodyBytes / Self.sampleBytes
+                } else if !compressRecord(at: location, of: head, hash: hash, for: pool) {
+                    // A value that is kept plain says nothing about the others.
+                    return true
+                }
             }
             bytes += oldBytes
             return bytes < Self.probeBytes
         }
-        return (before - itemBytes) * Self.probeGainShare > bytes
+        return (before - itemBytes + expectedGain) * Self.probeGainShare > bytes
     }
 }

@@ -1,12 +1,13 @@
 import CLZ4
 import ClusterCore
 
-/// The blocks of a large value, compressed before its write and without the shard's lock; see `LargeWrite`.
+/// The blocks of a large value, compressed without the shard's lock; see `LargeWrite` and `CleanerAssistance`.
 ///
 /// It only saves the `Compressor` the work, and leaves all decisions to that. It knows the value by its address, so a shard must not
 /// keep it beyond the write.
 public final class PreparedValue {
-    private let value: UnsafeRawBufferPointer
+    /// It may be replaced by equal bytes at another address.
+    var value: UnsafeRawBufferPointer
     /// The length of a chunk. A value that is stored in one record is shorter.
     private let partBytes: Int
     /// The reference keeps the samples alive, and they never change.

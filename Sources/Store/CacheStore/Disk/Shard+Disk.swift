@@ -65,7 +65,9 @@ extension Shard {
             unique: item.unique,
             metaFlags: item.metaFlags,
             isFetched: item.isFetched,
-            pool: .main
+            pool: .main,
+            // It would be compressed under the shard's lock.
+            staysPlain: value.count >= LargeWrite.valueBytesMin && compression != .always
         )
         let totalItems = items.counters.totalItems
         guard write(content, over: items.locateStub(item.hash), now: now), let slot = items.locate(item.hash, item.key)

@@ -27,24 +27,31 @@ public struct LargeWrite {
     ///
     /// - Parameter withShard: runs a step on the key's shard, under its lock.
     public func prepare(now: Now, withShard: ((inout Shard) -> Void) -> Void) -> PreparedValue? {
-        var prepared: PreparedValue?
-        withShard { shard in prepared = planCompression(&shard) }
-        prepared?.compress()
+        let prepared = compress(withShard: withShard)
         var effort = Cleaner.Effort()
         for _ in 0..<(value.count / Self.bytesPerStep) {
-            var goesOn = false
-            withShard { shard in goesOn = makeRoom(&shard, &effort, now) }
+            var (goesOn, needsAssistance) = (false, false)
+            withShard { shard in (goesOn, needsAssistance) = (makeRoom(&shard, &effort, now), shard.needsAssistance) }
             guard goesOn else { break }
+            if needsAssistance { CleanerAssistance.give(now: now, withShard: withShard) }
         }
         return prepared
     }
 
-    /// Lets the shard use the result of `prepare`. `end` must follow before its lock is released.
-    public static func begin(with prepared: PreparedValue?, in shard: inout Shard) {
+    /// `prepare` without making room.
+    public func compress(withShard: ((inout Shard) -> Void) -> Void) -> PreparedValue? {
+        var prepared: PreparedValue?
+        withShard { shard in prepared = planCompression(&shard) }
+        prepared?.compress()
+        return prepared
+    }
+
+    /// Lets the shard use the results of `prepare`. `end` must follow before its lock is released.
+    public static func begin(with prepared: [PreparedValue], in shard: inout Shard) {
         shard.items.compressor.prepared = prepared
     }
 
-    public static func end(in shard: inout Shard) { shard.items.compressor.prepared = nil }
+    public static func end(in shard: inout Shard) { shard.items.compressor.prepared = [] }
 
     private func fits(_ shard: borrowing Shard) -> Bool {
         value.count <= shard.configuration.itemBytesMax && shard.mayHold(valueBytes: value.count)

@@ -47,6 +47,8 @@ public struct MemoryBalancer {
     private static let evictedAheadShare = 2 * SegmentPool.scarceShare
     /// The work under one hold of a shard's lock, in records (see `Cleaner`) or bytes, and how many such steps a round has.
     static let stepRecords = 2048
+    /// A step assists the cleaner as much as a write of this size, which covers about as many bytes as `stepRecords`.
+    private static let assistedWriteBytes = 64 << 10
     private static let stepBytes = 1 << 20
     private static let stepsMax = 16
 
@@ -58,8 +60,14 @@ public struct MemoryBalancer {
     ///
     /// - Parameter withShard: runs a step on the shard of a number, under its lock.
     public func balance(now: Now, withShard: (Int, (inout Shard) -> Void) -> Void) -> Bool {
-        var reports: [MemoryReport] = []
-        for shard in 0..<pool.layout.shardCount { withShard(shard) { reports.append($0.reportMemory()) } }
+        var (reports, paused) = ([MemoryReport](), [Int]())
+        for shard in 0..<pool.layout.shardCount {
+            withShard(shard) {
+                reports.append($0.reportMemory())
+                if $0.needsAssistance { paused.append(shard) }
+            }
+        }
+        for shard in paused { assistCleaner(of: shard, now, withShard) }
         let donors = reports.indices.filter { surplus(reports[$0]) > 0 }
         let wanted = demand(reports, share: Self.compactedAheadShare) { _ in true }
         var pressures = [MemoryPressure?](repeating: nil, count: reports.count)
@@ -73,16 +81,18 @@ public struct MemoryBalancer {
         let isFavored = reports.indices.map { shard in donors.contains { gives($0, to: shard) } }
         let favored = demand(reports, share: Self.evictedAheadShare) { isFavored[$0] }
         var spare = pool.setAside(favored, for: isFavored)
-        var (steps, hasWorked) = (Self.stepsMax, false)
+        var (steps, hasWorked) = (Self.stepsMax, !paused.isEmpty)
         let isResync = reports.contains { $0.demand?.isResync == true }
 
         func reclaim(upTo target: Int, from shard: Int, atMost limit: Int, priceMax: Float?) {
             var left = min(target - spare, limit, surplus(reports[shard]))
             while left > 0, steps > 0 {
-                var freed: Int?
+                var (freed, needsAssistance) = (nil as Int?, false)
                 withShard(shard) {
                     freed = $0.surrender(left, priceMax: priceMax, prefersCompaction: isResync, now: now)
+                    needsAssistance = $0.needsAssistance
                 }
+                if needsAssistance { assistCleaner(of: shard, now, withShard) }
                 guard let freed else { return }
                 (left, spare, steps, hasWorked) = (left - freed, spare + freed, steps - 1, true)
             }
@@ -116,6 +126,12 @@ public struct MemoryBalancer {
             }
         }
         return !pool.trim() || hasWorked
+    }
+
+    private func assistCleaner(of shard: Int, _ now: Now, _ withShard: (Int, (inout Shard) -> Void) -> Void) {
+        withoutActuallyEscaping(withShard) { withShard in
+            _ = CleanerAssistance.give(forBytes: Self.assistedWriteBytes, now: now) { body in withShard(shard, body) }
+        }
     }
 
     private func surplus(_ report: MemoryReport) -> Int { report.segmentCount - report.pinnedCount - pool.guaranteed }
