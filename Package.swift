@@ -307,8 +307,8 @@ let package = Package(
         .executableTarget(
             name: "HotPathProbe",
             dependencies: [
-                "CCounting", "CacheNode", "CacheStore", "ClusterCore", "PeerProtocol", "Reactor",
-                "SliceTable",
+                "CCounting", "CacheNode", "CacheStore", "ClusterControl", "ClusterCore", "Membership", "NodeRuntime",
+                "PeerProtocol", "Raft", "Reactor", "SliceTable",
             ],
             path: "Tests/HotPathProbe",
             swiftSettings: settings

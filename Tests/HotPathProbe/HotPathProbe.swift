@@ -207,7 +207,9 @@ private func cases() -> [Case] {
 
 @main
 private enum HotPathProbe {
-    static func main() {
+    static func main() async {
+        let numbers = CommandLine.arguments.dropFirst().compactMap { UInt16($0) }
+        if numbers.count == 2 { WorkerBench.runPeer(number: UInt64(numbers[0]), seedPort: numbers[1]) }
         let bench = Bench()
         for index in 0..<keys {
             guard bench.ask("set \(key(index)) 0 0 100\r\n\(value)\r\n") == 8 else {
@@ -239,6 +241,7 @@ private enum HotPathProbe {
             if allocations != 0 || references != 0 { failures += 1 }
         }
         failures += measureForwarded()
+        failures += await WorkerBench.measure()
         if failures > 0 {
             complain("\(failures) cases are not free of allocations and reference counting")
             exit(1)

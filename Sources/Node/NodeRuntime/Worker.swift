@@ -35,6 +35,8 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
     let shared: SharedState
     /// Reading it from `shared` would count references to an array that all workers use.
     private let workerCount: Int
+    /// The same for the replication thread's port, which `shared` keeps alive.
+    private let replication: Unmanaged<ReplicationPort>
     private let port: WorkerPort
     private(set) var hello: Hello
     /// Allocated separately, as in `ClientSession.Storage`.
@@ -107,6 +109,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         self.shared = shared
         port = shared.workers[Int(index)]
         workerCount = shared.workers.count
+        replication = .passUnretained(shared.replication)
         let configuration = shared.configuration
         disk = shared.disk.map { DiskReader($0, on: loop, configuration) }
         hasLocalListener = configuration.clientPlaces.contains { if case .local = $0 { true } else { false } }
@@ -347,7 +350,7 @@ final class Worker: LinkOwner, ValueSender, ClosureProbe {
         // Sweeps and heartbeats leave nothing in the shards that the replication thread would have to time.
         if hasWorked {
             port.workedAt.store(began.nanoseconds, ordering: .relaxed)
-            shared.replication.wakeIfIdle()
+            replication._withUnsafeGuaranteedRef { $0.wakeIfIdle() }
         }
         workAt = Instant(nanoseconds: 0)
         guard unfinished.isEmpty, !areFramesWaiting else { return Instant(nanoseconds: 0) }
