@@ -7,6 +7,8 @@ import statistics
 import subprocess
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 from .bench_context import Bench
 from .bench_figures import Figure
@@ -18,6 +20,8 @@ ITEMS = 2_000_000
 READS_PER_SECOND = 5000
 CLIENT_ITEMS = 1_000_000
 FLUSHES_PER_SECOND = 10
+# After this time without a flush, a tenant's next one is not paced.
+REST_SECONDS = 3
 PASSWORD = "secret"
 
 
@@ -79,13 +83,21 @@ def _ask(connection: socket.socket, request: str, expected: bytes) -> float:
     return (time.monotonic() - began) * 1000
 
 
-def _flush_steadily(connection: socket.socket, seconds: int) -> list[float]:
-    """Flushes another prefix each time, and returns the milliseconds that each has taken."""
-    began, times = time.monotonic(), []
-    for number in range(seconds * FLUSHES_PER_SECOND):
-        time.sleep(max(0.0, began + number / FLUSHES_PER_SECOND - time.monotonic()))
-        times.append(_ask(connection, f"flush_prefix user:{number}:", b"OK"))
-    return times
+def _flush_steadily(connections: list[socket.socket], seconds: int) -> list[float]:
+    """Each connection flushes another prefix once a second. Returns the milliseconds from when each was due."""
+    began = time.monotonic()
+
+    def flush(index: int) -> list[float]:
+        times = []
+        for second in range(seconds):
+            due = began + second + index / len(connections)
+            time.sleep(max(0.0, due - time.monotonic()))
+            _ask(connections[index], f"flush_prefix user:{second}:{index}:", b"OK")
+            times.append((time.monotonic() - due) * 1000)
+        return times
+
+    with ThreadPoolExecutor(len(connections)) as pool:
+        return [taken for times in pool.map(flush, range(len(connections))) for taken in times]
 
 
 def client_flush(bench: Bench) -> list[Figure]:
@@ -93,6 +105,7 @@ def client_flush(bench: Bench) -> list[Figure]:
     count, generator, seconds = bench.scaled(CLIENT_ITEMS), Generator(bench.programs), 1 if bench.smoke else 5
     alone: list[float] = []
     steady: list[float] = []
+    tails: list[float] = []
     ratios: list[float] = []
     with tempfile.TemporaryDirectory(prefix="henge-bench-") as place:
         users = ("--users-file", f"{place}/users")
@@ -103,19 +116,26 @@ def client_flush(bench: Bench) -> list[Figure]:
         shop, blog = (("--login", name, "--keys", count // 2) for name in (login, f"blog {PASSWORD}"))
         reads = (*blog, "--connections", 6, "--rate", READS_PER_SECOND, "--seconds", seconds)
         cluster = Henge(bench.henge, bench.numbers, count=3, replicas=1, memory="512M", arguments=users, pin=False)
-        with cluster, socket.create_connection(cluster.node("n1").client, 60) as connection:
-            # A node closes a connection that does not log in soon.
-            _ask(connection, f"set login 0 0 {len(login)}\r\n{login}", b"STORED")
+        with cluster, ExitStack() as stack:
+            connections = []
+            for _ in range(FLUSHES_PER_SECOND):
+                connections.append(stack.enter_context(socket.create_connection(cluster.node("n1").client, 60)))
+                # A node closes a connection that does not log in soon.
+                _ask(connections[-1], f"set login 0 0 {len(login)}\r\n{login}", b"STORED")
             for keys in (shop, blog):
                 generator.start("fill", cluster.addresses, *keys).result()
             for _ in range(1 if bench.smoke else bench.rounds):
-                alone.append(_ask(connection, "flush_prefix page:", b"OK"))
+                time.sleep(0 if bench.smoke else REST_SECONDS)
+                alone.append(_ask(connections[0], "flush_prefix page:", b"OK"))
                 _await_sweep(cluster)
                 before = generator.start("open", cluster.addresses, *reads).result()
+                # The first few flushes are not paced.
+                _flush_steadily(connections, 1)
                 reading = generator.start("open", cluster.addresses, *reads)
                 try:
-                    steady += _flush_steadily(connection, seconds)
-                    ratios.append(reading.result()["latency_us"]["p99"] / before["latency_us"]["p99"])
+                    steady += _flush_steadily(connections, seconds)
+                    tails.append(reading.result()["latency_us"]["p99"])
+                    ratios.append(tails[-1] / before["latency_us"]["p99"])
                 finally:
                     reading.stop()
                 _await_sweep(cluster)
@@ -123,5 +143,6 @@ def client_flush(bench: Bench) -> list[Figure]:
         Figure(f"flush_prefix until OK, with {count:,} items, ms", statistics.median(alone), 1, at_most=50),
         Figure(f"  at {FLUSHES_PER_SECOND} a second, median, ms", statistics.median(steady), 1),
         Figure("  the slowest of those, ms", max(steady), 1),
-        Figure("p99 of a neighbour's reads meanwhile, as a ratio to before", statistics.median(ratios), 2, at_most=1.2),
+        Figure("p99 of a neighbour's reads meanwhile, µs", statistics.median(tails), 0),
+        Figure("  as a ratio to before", statistics.median(ratios), 2, at_most=1.2),
     ]

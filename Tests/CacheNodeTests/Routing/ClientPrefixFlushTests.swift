@@ -81,6 +81,26 @@ import Testing
         #expect(found([key], by: own).isEmpty)
     }
 
+    @Test func `only the frequent flushes of a tenant are paced`() {
+        let node = finalized()
+        let own = client(node, shop, storing: ["k"])
+        func pass(_ milliseconds: Int) {
+            for _ in 0..<milliseconds {
+                settle(node)
+                node.pass(1)
+            }
+        }
+        for _ in 0..<4 { #expect(flush(["a"], of: shop, at: node) == [ok]) }
+        own.send("flush_prefix k\r\n")
+        pass(400)
+        #expect(own.take().isEmpty)
+        #expect(flush(["a"], of: blog, at: node) == [ok])
+        pass(150)
+        #expect(own.take() == ok && found(["k"], by: own).isEmpty)
+        node.pass(2000)
+        #expect(flush(["b"], of: shop, at: node) == [ok])
+    }
+
     @Test func `a tenant whose flushes wait blocks neither another tenant nor an operator`() {
         let node = finalized()
         _ = client(node, shop, storing: ["k"])

@@ -16,6 +16,8 @@ package struct ReplicationPlane: ~Copyable {
     static let busyMilliseconds: UInt64 = 10
     static let activeMilliseconds: UInt64 = 60
     static let idleMilliseconds: UInt64 = 240
+    /// How often the sweep of flushes by prefix goes on. Longer steps would keep a core from the workers.
+    private static let sweepMilliseconds: UInt64 = 2
     /// How often a summary is sent if only the items have changed.
     private static let summaryMilliseconds: UInt64 = 50
 
@@ -53,6 +55,7 @@ package struct ReplicationPlane: ~Copyable {
     /// The time between ticks while it is busy.
     private var busyIntervalMilliseconds = Self.busyMilliseconds
     private var tickedAt = Instant(nanoseconds: 0)
+    private var sweepAt = Instant.distantFuture
     private var workersActiveAt = Instant(nanoseconds: 0)
     private var due = (
         latency: Instant(nanoseconds: 0), summary: Instant(nanoseconds: 0), reads: Instant(nanoseconds: 0)
@@ -283,7 +286,7 @@ package struct ReplicationPlane: ~Copyable {
     /// Takes the time of the workers' last event-loop iteration that may have executed a request.
     package mutating func noteWorkers(activeAt instant: Instant) { workersActiveAt = max(workersActiveAt, instant) }
 
-    package var nextDeadline: Instant { min(nextTick, diskWork?.nextDeadline ?? .distantFuture) }
+    package var nextDeadline: Instant { min(nextTick, sweepAt, diskWork?.nextDeadline ?? .distantFuture) }
 
     private var nextTick: Instant {
         let interval = isBusy ? busyIntervalMilliseconds : isIdle ? Self.idleMilliseconds : Self.activeMilliseconds
@@ -299,8 +302,23 @@ package struct ReplicationPlane: ~Copyable {
             if due.latency <= now { note(latencies(), now: now) }
             tick(&turn)
         }
+        if sweepAt <= now { sweep(now) }
         diskWork?.advance(shards, &turn)
         moveSlices(&turn)
+    }
+
+    private mutating func sweep(_ now: Instant) {
+        var hasRules = false
+        for index in 0..<shards.count {
+            var goesOn = true
+            while goesOn {
+                shards.step(index) { shard in
+                    goesOn = shard.features.sweep(&shard.core, now: now)
+                    if !goesOn, !shard.core.store.flushRules.isEmpty { hasRules = true }
+                }
+            }
+        }
+        sweepAt = hasRules ? now.advanced(byMilliseconds: Self.sweepMilliseconds) : .distantFuture
     }
 
     /// As `DataPlane.takeDiskRead`, for background work.
@@ -324,7 +342,7 @@ package struct ReplicationPlane: ~Copyable {
         var late: Set<PeerNumber> = []
         var awaited: [PeerNumber: Instant] = [:]
         var (wantsLease, isQuiet, doClientsWait, pace) = (false, true, false, ClusterPace())
-        var replicaWaits = ReplicaWaits()
+        var (replicaWaits, hasRules) = (ReplicaWaits(), false)
         var fresh = ShardSummary()
         fresh.tables = tableCount
         fresh.hasLocalReads = shards.holders.advance(turn.context) && configuration.rules.generationsOutlastLeases
@@ -343,6 +361,7 @@ package struct ReplicationPlane: ~Copyable {
             awaited.merge(shard.core.peers.removals.takeWaits(), uniquingKeysWith: min)
             replicaWaits.add(shard.core, replying: shard.primary.replies.waiting, now: now)
             isQuiet = isQuiet && shard.isQuiet
+            hasRules = hasRules || !shard.core.store.flushRules.isEmpty
             doClientsWait = doClientsWait || shard.primary.replies.count > 0
             pace = ClusterPace(members: shard.core.peers.members.count + 1)
             shard.count(topology: ring, desiredOwnerCount: ring.ownerCount, into: &fresh.census)
@@ -350,6 +369,7 @@ package struct ReplicationPlane: ~Copyable {
             fresh.items += statistics.items
             fresh.bytes += statistics.bytes
         }
+        if hasRules { sweepAt = min(sweepAt, now) }
         fresh.blockedWrites = replicaWaits.blockedWrites
         for peer in late.sorted() {
             shards.withEach { $0.noteLate(peer, now: now) }

@@ -18,7 +18,9 @@ package struct FlushRules {
     package static let countMax = 32
 
     private struct Entry {
-        var rule: FlushRule
+        let rule: FlushRule
+        /// The rule's, for the sweep, in which counting references would take a third of the time.
+        let filter: Unmanaged<FlushFilter>
         /// Whether the sweep has examined all items before its position by this rule.
         var isSwept = false
     }
@@ -72,12 +74,24 @@ package struct FlushRules {
 
     /// The oldest rule that hides it.
     func rule(hiding key: UnsafeRawBufferPointer, version: UInt64, hash: UInt64) -> FlushRule? {
-        entries(of: Slice.index(of: hash)).first { version <= $0.rule.version && $0.rule.filter.matches(key) }?.rule
+        entries(of: Slice.index(of: hash)).withUnsafeBufferPointer { entries in
+            for index in entries.indices where version <= entries[index].rule.version {
+                if entries[index].filter._withUnsafeGuaranteedRef({ $0.matches(key) }) { return entries[index].rule }
+            }
+            return nil
+        }
     }
 
     /// Whether only its key can tell if an item on disk was flushed.
     func mayHide(_ stub: Stub.Fields) -> Bool {
         entries(of: Slice.index(of: stub.hash)).contains { $0.rule.mayHide(stub) }
+    }
+
+    /// The tenant to which all of a slice's rules are limited, if there is one.
+    func onlyTenant(in slice: Int) -> UInt32? {
+        let all = entries(of: slice)
+        let tenant = all.first?.rule.filter.tenant
+        return all.allSatisfy { $0.rule.filter.tenant == tenant } ? tenant : nil
     }
 
     /// The first slice from `start` on that has rules.
@@ -97,7 +111,9 @@ package struct FlushRules {
             entries[index].remove(at: earlier)
             count -= 1
         }
-        entries[index].append(Entry(rule: FlushRule(filter: filter, version: rule.version)))
+        entries[index].append(
+            Entry(rule: FlushRule(filter: filter, version: rule.version), filter: .passUnretained(filter))
+        )
         count += 1
         highestVersion = max(highestVersion, rule.version)
     }

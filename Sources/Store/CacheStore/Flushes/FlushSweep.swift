@@ -23,6 +23,15 @@ package struct FlushSweep {
 
     package init() {}
 
+    /// About the work of a whole round. Nil unless the next slice has only one tenant's rules, and room for more of them.
+    package func unhurriedWork(_ shard: borrowing Shard) -> Int? {
+        let rules = shard.items.flushRules
+        guard let next = rules.nextSlice(from: max(slice, shard.slices.lowerBound)), rules.onlyTenant(in: next) != nil,
+            rules[next].count < FlushRules.admittedMax - 1
+        else { return nil }
+        return shard.items.itemCount + shard.slices.count * Self.sliceCost
+    }
+
     /// Sweeps on for about `budget`. Returns the work done; nil at the end of a round.
     ///
     /// - Parameter lost: gets the items whose keys have to be fetched from another node.
@@ -54,11 +63,13 @@ package struct FlushSweep {
     ) -> UInt64? {
         let (unreadBefore, flushVersion) = (unread.count, items.rows[slice].pointee.flushVersion)
         var cutAt: UInt64?
+        let onlyTenant = items.flushRules.onlyTenant(in: slice)
         let next = items.walk(slice).page(from: cursor ?? 0, isSorted: items.stubs.count > 0) { entries in
             for (hash, slot) in entries {
                 let record = items.record(slot.pointee)
                 work += 1
                 guard Slot.isStub(slot.pointee) else {
+                    if let onlyTenant, StoredKey.tenant(of: record.key) != onlyTenant { continue }
                     if let rule = items.rule(hiding: record, hash) { items.removeFlushed(slot, hash, by: rule) }
                     continue
                 }

@@ -14,6 +14,8 @@ struct FlushQueues {
         let deadline: Instant
     }
 
+    /// Of the flushes in which this node takes part, wherever the tenant's queue is.
+    var rates = FlushRates()
     /// A tenant has an entry while a worker is in charge of its queue. Oldest first.
     private var queues: [UInt32: [QueuedFlush]] = [:]
 

@@ -4,10 +4,14 @@ import PeerProtocol
 
 /// A shard's part in flushes by prefix: it paces the `FlushSweep`, and passes rules on outside the order of writes.
 struct ShardFlushes {
-    /// The work under one hold of the lock, in items. Each takes about 50 ns.
-    private static let stepItemsMax = 512
+    /// The work under one hold of the lock, in items. Each takes 50 to 200 ns.
+    private static let stepItemsMax = 256
     /// The sweep makes up for at most this much time in which it has not run.
     private static let burstMilliseconds: UInt64 = 20
+    /// A round for one tenant's rules is stretched towards this time, by this factor at most. It costs as much for one rule as for
+    /// many, so a tenant that flushes often would otherwise keep the sweep running at its full rate.
+    private static let tenantRoundNanoseconds: UInt64 = 2_500_000_000
+    private static let stretchMax: UInt64 = 8
     /// The pause after a round that has skipped an item.
     private static let retryMilliseconds: UInt64 = 1000
 
@@ -22,12 +26,11 @@ struct ShardFlushes {
 
     // MARK: - The sweep
 
-    /// Takes one step. Returns whether another one is due in this tick.
+    /// Takes one step. Returns whether another one is due now.
     mutating func advance(_ disk: inout ShardDisk, _ core: inout ShardCore, now: Instant) -> Bool {
         guard !awaitsRecords, !core.store.flushRules.isEmpty else { return false }
         if dueAt <= now, !hasRoundEnded {
-            let shardCount = UInt64(Slice.count / core.slices.count)
-            let itemNanoseconds = max(1, shardCount * 1_000_000_000 / core.configuration.flushSweepItemsPerSecond)
+            let itemNanoseconds = itemNanoseconds(core)
             dueAt = max(
                 dueAt,
                 Instant(nanoseconds: now.nanoseconds - min(now.nanoseconds, Self.burstMilliseconds * 1_000_000))
@@ -45,6 +48,13 @@ struct ShardFlushes {
             awaitsRecords = disk.request(sweep.unread, for: .flushSweep, core)
         }
         return false
+    }
+
+    private func itemNanoseconds(_ core: borrowing ShardCore) -> UInt64 {
+        let shardCount = UInt64(Slice.count / core.slices.count)
+        let fastest = max(1, shardCount * 1_000_000_000 / core.configuration.flushSweepItemsPerSecond)
+        guard let work = sweep.unhurriedWork(core.store) else { return fastest }
+        return min(max(fastest, Self.tenantRoundNanoseconds / UInt64(work)), Self.stretchMax * fastest)
     }
 
     /// Continues with the records that the sweep has asked for, if any.

@@ -524,8 +524,9 @@ struct ShardFeatures: ~Copyable {
 
     // MARK: - The timer tick
 
-    /// Called after the tick has visited its slices. Returns true to be called again under the next hold of the lock.
-    mutating func continueTick(_ core: inout ShardCore, now: Instant) -> Bool {
+    /// Called more often than the tick while the shard has flush rules. Returns true to be called again under the next hold of
+    /// the lock.
+    mutating func sweep(_ core: inout ShardCore, now: Instant) -> Bool {
         flushes.advance(&disk, &core, now: now)
     }
 

@@ -76,6 +76,7 @@ package struct ShardPlane: ~Copyable {
     package mutating func advance(late: inout Set<PeerNumber>, _ turn: inout Turn) {
         var pass = beginTick(late: &late, &turn)
         while continueTick(&pass, &turn) {}
+        while features.sweep(&core, now: turn.now.instant) {}
     }
 
     /// The first part of `advance`, for a caller that releases the lock between the parts.
@@ -92,7 +93,6 @@ package struct ShardPlane: ~Copyable {
     mutating func continueTick(_ pass: inout SliceSchedule.Pass, _ turn: inout Turn) -> Bool {
         for _ in 0..<Self.slicesPerStep {
             guard let slice = core.nextSlice(of: &pass, mayResync: primary.resyncs.hasRoom(core)) else {
-                if features.continueTick(&core, now: turn.now.instant) { return true }
                 finishTick(&turn)
                 return false
             }

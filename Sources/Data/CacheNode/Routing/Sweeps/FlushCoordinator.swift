@@ -16,7 +16,7 @@ import PeerProtocol
 // by prefix records a rule, and waits while a slice has too many of those.
 //
 // A client's flush_prefix takes two flushes. The first has one slice, and only waits in the `FlushQueues` of that slice's
-// primary. The second starts there, and flushes all slices for everything that has waited.
+// primary. The second starts there, and flushes all slices for everything that has waited. Frequent ones have a `FlushPace`.
 
 /// One flush, asked for by a client, or by another node for the slices that this one serves.
 ///
@@ -52,7 +52,7 @@ private struct Flush<Tag> {
 
     /// For how many items a slice counts in a flush by prefix, besides one for every 8 bytes of its filter.
     static var itemsPerRule: Int { 32 }
-    /// The delay before `missing` slices are retried, and the same while they wait for a sweep.
+    /// The delay before `missing` slices are retried, and the same while they wait for a sweep or a pace.
     static var retryMilliseconds: UInt64 { 5 }
     static var sweepRetryMilliseconds: UInt64 { 100 }
 
@@ -65,14 +65,15 @@ private struct Flush<Tag> {
     var slices: [Progress]
     /// How many slices are `missing`, and how many under way.
     var missingCount: Int
-    var hereCount = 0
+    private(set) var hereCount = 0
     var inquiries: [Inquiry] = []
     /// The slices that another node has requested and that are not processed yet, in reverse order.
     var queue: [SliceEpoch] = []
     /// Where the pass over this node's `missing` slices continues in the next iteration; 0 between passes.
-    var nextSlice = 0
+    private(set) var nextSlice = 0
     /// While that pass goes on, other primaries are not asked again before this time.
     var nextInquiry = Instant(nanoseconds: 0)
+    var pace: FlushPace?
     /// Whether a slice has had too many rules for it.
     var hasAwaitedSweep = false
     /// The tenant whose queue it has put this worker in charge of, until the coordinator takes that over.
@@ -112,6 +113,10 @@ private struct Flush<Tag> {
             return false
         }
         var budget = Self.itemsPerTurnMax
+        if let slices = pace?.step(now: turn.now.instant) {
+            if slices == 0 { return missingCount > 0 || !queue.isEmpty }
+            budget = slices * itemsPerSlice
+        }
         while let next = queue.last {
             if budget <= 0 { return true }
             queue.removeLast()
@@ -163,8 +168,11 @@ private struct Flush<Tag> {
             hasAwaitedSweep = true
             return 0
         }
-        return scope.filter.map { Self.itemsPerRule + $0.encodedBytes / 8 } ?? looked
+        return scope.filter == nil ? looked : itemsPerSlice
     }
+
+    /// For a flush by prefix.
+    private var itemsPerSlice: Int { Self.itemsPerRule + (scope.filter?.encodedBytes ?? 0) / 8 }
 
     /// Records the outcome of a slice that has waited for its replicas. Returns false if it has not.
     mutating func complete(_ slice: Int, isDone: Bool) -> Bool {
@@ -296,6 +304,10 @@ struct FlushCoordinator<Tag>: ~Copyable {
             turn.context
         )
         flush.queue = list.reversed()
+        // The few slices that are asked for again must not count as a further flush.
+        if flush.queue.count * 2 > routes.topology.ownSliceCount {
+            flush.pace = pace(of: scope, routes, turn.now.instant)
+        }
         start(flush, routes, &turn, finish)
     }
 
@@ -331,9 +343,21 @@ struct FlushCoordinator<Tag>: ~Copyable {
         )
     }
 
+    /// Counts a flush of a tenant's clients. Nil unless that one is frequent.
+    private func pace(of scope: FlushScope, _ routes: borrowing RouteTable, _ now: Instant) -> FlushPace? {
+        guard scope.isByClients, let tenant = scope.filter?.tenant, let shards,
+            shards.withShard(
+                of: FlushQueues.slice(of: tenant),
+                { $0.flushQueues.rates.count(tenant: tenant, now: now) }
+            )
+        else { return nil }
+        return FlushPace(sliceCount: routes.topology.ownSliceCount, now: now)
+    }
+
     /// Begins the next flush of each due queue, or gives the queue up if it is empty.
-    private mutating func beginQueuedFlushes(sessions: SessionPrefixes, _ context: Context) {
+    private mutating func beginQueuedFlushes(_ routes: borrowing RouteTable, _ context: Context) {
         guard let shards else { return }
+        let sessions = routes.topology.sessions
         for tenant in exchange(&dueQueues, with: []) {
             let next = shards.withShard(of: FlushQueues.slice(of: tenant)) {
                 $0.flushQueues.takeNext(of: tenant, sessions: sessions, now: context.now.instant)
@@ -347,6 +371,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 context
             )
             flush.deadline = next.waiters.map(\.deadline).max() ?? flush.deadline
+            flush.pace = pace(of: flush.scope, routes, context.now.instant)
             flushes.append(flush)
         }
     }
@@ -354,7 +379,7 @@ struct FlushCoordinator<Tag>: ~Copyable {
     /// Retries the missing slices, and replies to flushes that are complete or have timed out.
     mutating func advance(_ routes: borrowing RouteTable, _ turn: inout Turn, finish: Finish) {
         nextDeadline = .distantFuture
-        if !dueQueues.isEmpty { beginQueuedFlushes(sessions: routes.topology.sessions, turn.context) }
+        if !dueQueues.isEmpty { beginQueuedFlushes(routes, turn.context) }
         var index = 0
         while index < flushes.count {
             var isLeft = false
@@ -377,7 +402,10 @@ struct FlushCoordinator<Tag>: ~Copyable {
                 continue
             }
             let now = turn.now.instant
-            nextDeadline = min(nextDeadline, isLeft ? now : flushes[index].nextStep(after: now))
+            nextDeadline = min(
+                nextDeadline,
+                isLeft ? flushes[index].pace?.nextStep ?? now : flushes[index].nextStep(after: now)
+            )
             index += 1
         }
     }
@@ -385,7 +413,10 @@ struct FlushCoordinator<Tag>: ~Copyable {
     /// Sends each other primary one request for all of its missing slices.
     private mutating func ask(_ index: Int, _ routes: borrowing RouteTable, _ turn: inout Turn) {
         guard flushes[index].missingCount > 0, !flushes[index].scope.awaitsUpgrade(in: routes.topology) else { return }
-        flushes[index].nextInquiry = turn.now.instant.advanced(byMilliseconds: Flush<Tag>.retryMilliseconds)
+        // A paced flush has `missing` slices of its own all the time, and each search for others passes over all.
+        let isPaced = flushes[index].pace != nil
+        let delay = isPaced ? Flush<Tag>.sweepRetryMilliseconds : Flush<Tag>.retryMilliseconds
+        flushes[index].nextInquiry = turn.now.instant.advanced(byMilliseconds: delay)
         let topology = routes.topology
         for (number, slices) in flushes[index].missingSlices(topology).enumerated() where !slices.isEmpty {
             let peer = PeerNumber(UInt32(number))
@@ -495,4 +526,9 @@ struct FlushCoordinator<Tag>: ~Copyable {
             }
         }
     }
+}
+
+extension Topology {
+    /// How many slices this node is the primary of.
+    fileprivate var ownSliceCount: Int { primaries.count(where: { [own] in $0 == own }) }
 }
