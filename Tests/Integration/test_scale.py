@@ -119,6 +119,9 @@ class ManyNodes(ClusterTest):
 
         voter = next(name for name in cluster.clients() if cluster.metrics(name)["henge_voting"])
         other = next(name for name in cluster.clients() if not cluster.metrics(name)["henge_voting"])
+        # All members' workers call a restarted node at once, so the kernel has to queue as many calls as it can.
+        listener = subprocess.check_output(["ss", "-Hltn", f"sport = :{cluster.node(other).cluster[1]}"], text=True)
+        self.assertEqual(listener.split()[2], pathlib.Path("/proc/sys/net/core/somaxconn").read_text().strip())
         fences = total("henge_lives_ended_total")
         for name in (other, voter):
             # The smallest sample has no short-lived connection, such as a membership exchange.

@@ -2,6 +2,7 @@ import Accounts
 import CacheNode
 import ClusterCore
 import Encryption
+import Glibc
 import Membership
 import PeerProtocol
 import Reactor
@@ -36,6 +37,8 @@ final class PeerAcceptor {
 
     /// Starts to accept. The listener stays open as long as the process.
     func start(on listener: Int32) throws(SystemError) {
+        // After a restart, every worker of every member calls at once. The kernel limits the backlog to `net.core.somaxconn`.
+        guard Glibc.listen(listener, .max) == 0 else { throw .last(.other("listen on the cluster port")) }
         try group.add(listener) { [unowned self] in acceptMembers(listener) }
     }
 
