@@ -6,20 +6,22 @@ import PeerProtocol
 ///
 /// The node that a gateway follows sends it the records of its key's tenants, with the list's *level*, a number that rises with
 /// every change of a user. Each of the gateway's workers applies them, and reports the level on its links to all nodes. A node
-/// closes a link that stays below its own level, and refuses a new one.
+/// closes a link that does not report its own level in time, and refuses a new one. A higher level proves nothing: it may come
+/// from a node that was cut off with other changes.
 package struct UserFeed: Sendable {
     /// How long a gateway may take to apply a change. It may have to turn to another node for that.
     private static let patienceMilliseconds: UInt64 = 1000
+    private static let earlierMax = 64
 
     private var list = ApplicationList()
     private var level: UInt64 = 0
-    /// The level that all links had before some fell behind. Changes up to it may be confirmed.
-    private var floor: UInt64 = 0
+    /// The levels before `level`, since the last one that all links had. Changes up to that one may be confirmed.
+    private var earlier: [UInt64] = []
     /// The links over which gateways follow this worker, with their keys.
     private var followers: [UInt32: GatewayAccess] = [:]
-    /// The level of each link of a gateway's worker. Gateways that do not take their users from the cluster have none.
+    /// The last level of each link of a gateway's worker. Gateways that do not take their users from the cluster have none.
     private var levels: [UInt32: UInt64] = [:]
-    /// The links below `level`, and when each is to be closed.
+    /// The links that have not reported `level`, and when each is to be closed.
     private var behind: [UInt32: Instant] = [:]
 
     /// Only the simulator switches a rule off.
@@ -36,23 +38,29 @@ package struct UserFeed: Sendable {
         guard new.hasBegun, exchange(&list, with: new) != new else { return }
         let stamps =
             list.records.map { $0.added &+ $0.removed } + list.credentials.of(.user).map { $0.added &+ $0.removed }
-        if isSettled { floor = level }
-        level = stamps.reduce(list.began, &+)
+        let old = exchange(&level, with: stamps.reduce(list.began, &+))
+        if level != old {
+            earlier = (isSettled ? [] : earlier.suffix(Self.earlierMax)) + [old]
+            let deadline = turn.now.instant.advanced(byMilliseconds: Self.patienceMilliseconds)
+            for (link, known) in levels { behind[link] = known == level ? nil : behind[link] ?? deadline }
+        }
         for link in followers.keys.sorted() { send(on: link, &turn) }
-        for (link, known) in levels where behind[link] == nil { note(known, on: link, now: turn.now.instant) }
         if !isPatient { endPatience(now: turn.now.instant) }
     }
 
-    /// Makes all links below the level overdue. Call it when the node begins a new generation, since changes may have completed
+    /// Makes all links that are behind overdue. Call it when the node begins a new generation, since changes may have completed
     /// without it.
     package mutating func endPatience(now: Instant) {
-        floor = level
+        earlier = []
         behind = behind.mapValues { _ in now }
     }
 
     /// While other gateways are applying a change, a new link gets as much time as they have left.
     package func admits(_ link: GatewayLink) -> Bool {
-        link.caller.worker == GatewayLink.topologyWorker || link.accessLevel ?? level >= (isSettled ? level : floor)
+        guard link.caller.worker != GatewayLink.topologyWorker, list.hasBegun, let known = link.accessLevel else {
+            return true
+        }
+        return known == level || (!isSettled && earlier.contains(known))
     }
 
     /// Call it after the hello is sent.
@@ -64,14 +72,18 @@ package struct UserFeed: Sendable {
         }
         guard rules.removalsAwaitGateways else { return }
         levels[link.number] = known
-        if known < level { behind[link.number] = nextDeadline }
+        if known != level, list.hasBegun { behind[link.number] = nextDeadline }
     }
 
-    /// A gateway may turn to a node that has a lower level, but never takes a change back.
+    /// A gateway may turn to a node that has another level, but never takes a change back.
     mutating func note(_ applied: UInt64, on link: UInt32, now: Instant) {
-        guard let known = levels[link], applied > known || behind[link] == nil else { return }
-        levels[link] = max(known, applied)
-        behind[link] = max(known, applied) < level ? now.advanced(byMilliseconds: Self.patienceMilliseconds) : nil
+        guard let known = levels[link] else { return }
+        levels[link] = applied
+        if applied == level {
+            behind[link] = nil
+        } else if behind[link] != nil, applied > known, earlier.contains(applied) {
+            behind[link] = now.advanced(byMilliseconds: Self.patienceMilliseconds)
+        }
     }
 
     mutating func end(_ link: UInt32) { (followers[link], levels[link], behind[link]) = (nil, nil, nil) }
