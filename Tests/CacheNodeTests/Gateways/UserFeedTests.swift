@@ -74,6 +74,17 @@ import Testing
         #expect(try feed.isSettled && !feed.admits(link(4, level: before)) && feed.admits(link(4, level: after)))
     }
 
+    @Test func `a higher level does not count, because it may lack a revocation`() throws {
+        let (before, now) = (try adopt().level, node.turn.now.instant)
+        feed.open(try link(1, level: before), &node.turn)
+        revoke()
+        let after = try adopt().level
+        feed.note(after + 1, on: 1, now: now)
+        #expect(try feed.overdue(now: feed.nextDeadline) == [1] && !feed.admits(link(2, level: after + 1)))
+        feed.note(after, on: 1, now: now)
+        #expect(feed.isSettled)
+    }
+
     @Test func `a node that had no lease closes outdated links at once`() throws {
         feed.open(try link(1, level: 0), &node.turn)
         _ = try adopt(isPatient: false)

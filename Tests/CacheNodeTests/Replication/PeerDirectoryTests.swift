@@ -40,6 +40,27 @@ import Testing
         #expect(!peers[slot: 1].isLate)
     }
 
+    @Test(arguments: [false, true])
+    func `a member that has stopped is awaited only briefly, unless it has started again`(isForgotten: Bool) {
+        let end = start.advanced(byMilliseconds: 1000)
+        let limit = end.advanced(byMilliseconds: PeerDirectory.absenceMilliseconds)
+        for hasSuccessor in [false, true] {
+            var peers = directory()
+            _ = peers.update(peer, nodeGeneration, slot: 1, isReachable: true, isStopping: true, now: start)
+            #expect(peers.restartAwaitedUntil > limit)
+            if hasSuccessor {
+                let next = NodeGeneration(node: nodeGeneration.node, generation: 2)
+                _ = peers.update(PeerNumber(3), next, slot: nil, isReachable: false, isStopping: false, now: end)
+            }
+            if isForgotten {
+                peers.markUnreachable(peer, now: end)
+            } else {
+                _ = peers.update(peer, nodeGeneration, slot: 1, isReachable: false, isStopping: true, now: end)
+            }
+            #expect(hasSuccessor ? peers.restartAwaitedUntil > limit : peers.restartAwaitedUntil == limit)
+        }
+    }
+
     @Test func `an update keeps the time since when a member is unreachable`() {
         var peers = directory(isReachable: false)
         let later = start.advanced(byMilliseconds: 50)

@@ -42,8 +42,10 @@ struct PeerDirectory: Sendable {
         var canResync: Bool { isReachable && !isStopping }
     }
 
-    /// How long a member may take from its stop to its start, and from there to its resync, and still count as restarting.
+    /// How long a member may take to stop, and from its start to its resync, and still count as restarting.
     private static let restartMilliseconds: UInt64 = 20_000
+    /// The same between its end and its start. A hot restart takes far less, and clients would not outlast a reboot.
+    static let absenceMilliseconds: UInt64 = 3000
 
     private(set) var members: [PeerNumber: Peer] = [:]
     /// Until then a member that has stopped or started may be about to return with its items.
@@ -115,6 +117,7 @@ struct PeerDirectory: Sendable {
         if known == nil || (isStopping && known?.isStopping == false) {
             restartAwaitedUntil = now.advanced(byMilliseconds: Self.restartMilliseconds)
         }
+        if !isReachable { noteAbsence(of: peer, now: now) }
         if let slot, known?.slot != slot {
             while statistics.count <= Int(slot) { statistics.append(PeerStatistics()) }
             statistics[Int(slot)] = PeerStatistics()
@@ -133,9 +136,18 @@ struct PeerDirectory: Sendable {
     }
 
     /// Keeps new streams from being opened to a member that is about to be removed.
-    mutating func markUnreachable(_ peer: PeerNumber) {
+    mutating func markUnreachable(_ peer: PeerNumber, now: Instant) {
+        noteAbsence(of: peer, now: now)
         members[peer]?.isReachable = false
         refresh(peer)
+    }
+
+    /// Shortens the wait for a stopping member when it ends, unless its next generation is known already.
+    private mutating func noteAbsence(of peer: PeerNumber, now: Instant) {
+        guard let member = members[peer], member.isReachable, member.isStopping,
+            members.values.count(where: { $0.nodeGeneration.node == member.nodeGeneration.node }) == 1
+        else { return }
+        restartAwaitedUntil = min(restartAwaitedUntil, now.advanced(byMilliseconds: Self.absenceMilliseconds))
     }
 
     mutating func remove(_ peer: PeerNumber) {

@@ -106,7 +106,7 @@ extension ShardPlane {
 
     /// Removes a member's generation that has ended. No more frames can arrive from it.
     package mutating func forgetPeer(_ peer: PeerNumber, _ turn: inout Turn) {
-        core.peers.markUnreachable(peer)
+        core.peers.markUnreachable(peer, now: turn.now.instant)
         interrupt(peer, &turn)
         core.schedule.markDue(peer, slot: core.peers.slot(of: peer))
         core.peers.remove(peer)
