@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import json
 import pathlib
 import signal
@@ -149,6 +150,31 @@ class FlushPrefixTest(Gateways):
         before = ticks()
         self.flush(cluster, *(f"--prefix={number:02}{'x' * 60}" for number in range(64)))
         self.assertLess(ticks() - before, 40, "hundredths of a second")
+
+    @support.long
+    def test_clients_that_flush_all_the_time_outlast_a_rolling_restart(self) -> None:
+        cluster = self.cluster()
+        addresses = [node.client for node in cluster.nodes] + [self.gateway(cluster).client]
+        talks = [self.talk(address) for address in addresses for _ in range(3)]
+        is_over, rounds = threading.Event(), [0] * len(talks)
+
+        def flush(number: int) -> None:
+            talk, key = talks[number], f"user:{number}:page"
+            while not is_over.is_set():
+                replies = talk.set(key, "old"), talk.ask(f"flush_prefix user:{number}:"), talk.get(key)
+                self.assertEqual(replies, ("STORED", "OK", None), f"client {number}")
+                rounds[number] += 1
+
+        with concurrent.futures.ThreadPoolExecutor(len(talks)) as pool:
+            flushers = [pool.submit(flush, number) for number in range(len(talks))]
+            try:
+                soon("enough flushes to be paced", lambda: min(rounds) > 5)
+                done = cluster.run("restart", "--all", via="n1")
+            finally:
+                is_over.set()
+        for flusher in flushers:
+            flusher.result()
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def on_disk(self, count: int, keys: list[str]) -> Cluster:
         cluster = self.cluster(count, start=False, memory="32M", replicas=min(1, count - 1), seeds=count > 1)

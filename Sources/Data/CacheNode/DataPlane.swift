@@ -157,8 +157,9 @@ package struct DataPlane: ~Copyable {
 
     /// A pause for a hot restart ends without success. If the session is still busy, it keeps few requests pending from now
     /// on, so that a later pause can complete them. The rest of its pipeline stays input, which the next process inherits.
-    package func noteFailedPause(of session: ClientSession) {
+    package mutating func noteFailedPause(of session: ClientSession) {
         if session.hasRequestsUnderWay { sessions.responder.budget.throttle(session) }
+        if session.storage.pointee.order.isFlushing { sessions.defersPrefixFlushes = true }
     }
 
     /// The last pause for a hot restart begins. Reads that wait until their client takes its replies cannot be passed on. They

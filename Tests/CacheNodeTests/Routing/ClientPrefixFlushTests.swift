@@ -57,6 +57,19 @@ import Testing
         #expect(events.allSatisfy { $0.tenant == shop && $0.isComplete })
     }
 
+    @Test func `after a flush has outlasted a restart's pause, further ones stay in the input`() {
+        let node = finalized()
+        let (first, second) = (client(node, shop), client(node, shop, storing: ["b:1"]))
+        first.send("flush_prefix a:\r\n")
+        node.plane.noteFailedPause(of: first.session)
+        second.send("flush_prefix b:\r\n")
+        #expect(second.session.isExportable)
+        settle(node)
+        #expect(first.take() == ok && second.take() == "")
+        #expect(second.session.exportState()?.wantsResume == true)
+        #expect(found(["b:1"], by: client(node, shop)) == ["b:1"])
+    }
+
     @Test func `sessions stay unless the prefix lies within them`() {
         let (node, keys) = (finalized(sessions: SessionPrefixes(["s."])), ["a:1", "a:s.1", "b:s.1", "b:s.2"])
         let own = client(node, shop, storing: keys)

@@ -33,6 +33,8 @@ struct SessionDispatcher: ~Copyable {
     var watchers: Watchers
     /// Whether reads name their connection too, as `RefillObserver` needs.
     var identifiesReaders = false
+    /// Whether `flush_prefix` stays in the input, for the process that follows in a hot restart. It can outlast any pause.
+    var defersPrefixFlushes = false
     private let smallBytes: Int
     private let queuesQuietWrites: Bool
     private let listings: ListingScope
@@ -156,7 +158,9 @@ struct SessionDispatcher: ~Copyable {
                 responder.counts(of: session).pointee.tooLarge += 1
             case .request(let request, let count):
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[consumed...])
-                if let scope = flushScope(of: request, in: rest, session), !router.admits(scope) {
+                if let scope = flushScope(of: request, in: rest, session),
+                    !router.admits(scope) || (defersPrefixFlushes && request.command == .flushPrefix)
+                {
                     storage.pointee.state.parser.rewind()
                     responder.scheduler.starve(session)
                     return consumed
