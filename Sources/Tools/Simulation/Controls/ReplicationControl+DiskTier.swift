@@ -35,8 +35,8 @@ extension ReplicationControl {
             "repairsAwaitAbsentReplicas",
             NodeRules(.without(\.repairsAwaitAbsentReplicas)),
             breaks: .noNeedlessEviction,
-            in: "nodes=3 values=600 disk=32 diskAfter=100; breakDisk corruptWrites 2500 n1; run 1000; restart n2; "
-                + "run 1000; restart n3; run 500"
+            in: "nodes=3 values=600 disk=32 diskAfter=100 seed=3; breakDisk corruptWrites 2500 n1; run 1000; "
+                + "restart n2; run 1000; restart n3; run 500"
         ),
         // The primary crashes before it has reported the unreadable item.
         ReplicationControl(
