@@ -49,6 +49,27 @@ import Testing
         #expect(cause(history { ($0 == 90 ? 4000 : $0 % 20 == 9 ? 50 : 0, 0) }) == nil)
     }
 
+    @Test func `a member that alone names its suspect is probed too`() {
+        let members = (1...8).map { NodeID(high: 0, low: UInt64($0)) }
+        var (board, prober, report) = (HealthBoard(), Prober(), SicknessReport())
+        func targets(at milliseconds: UInt64) -> [NodeID] {
+            let now = time(milliseconds)
+            prober.choose(
+                suspects: board.suspects,
+                reporters: board.loneReporters,
+                quarantined: [],
+                among: members,
+                now: now
+            )
+            return prober.advance(to: now)
+        }
+        report.suspect = members[5]
+        board.note(report, from: members[7], now: time(0))
+        #expect(targets(at: 0) == [members[5], members[7], members[0], members[1]])
+        board.note(report, from: members[6], now: time(100))
+        #expect(targets(at: 100) == [members[5], members[0], members[1], members[2]])
+    }
+
     @Test func `large packets count as lost only if a second connection stalls too`() {
         var history = ProbeHistory()
         _ = history.probe(1, now: time(0))

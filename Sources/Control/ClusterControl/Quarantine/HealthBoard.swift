@@ -107,6 +107,12 @@ struct HealthBoard: Sendable {
         return Self.ranked(found + entries.compactMap(\.report.suspect))
     }
 
+    /// The members whose suspect no other one names. The fault may be at their own end of the connection.
+    var loneReporters: [NodeID] {
+        let named = entries.compactMap(\.report.suspect)
+        return entries.filter { entry in named.count { $0 == entry.report.suspect } == 1 }.map(\.sender).sorted()
+    }
+
     /// Nil unless the node's disk is sick, or most of the other voters, and at least two, find the node sick.
     func evidence(against node: NodeID, voters: [NodeID]) -> SickEvidence? {
         if let disk = diskEvidence(against: node, voters) { return disk }

@@ -121,8 +121,8 @@ struct HealthWatch: Sendable {
                 members.insert(record.id, at: record.isLiving ? 0 : members.count)
             }
         }
-        let suspects = board.suspects
-        prober.choose(suspects: suspects, quarantined: quarantined, among: members, now: now)
+        let (suspects, reporters) = (board.suspects, board.loneReporters)
+        prober.choose(suspects: suspects, reporters: reporters, quarantined: quarantined, among: members, now: now)
     }
 
     /// Sends the direct and the indirect probes that are due.

@@ -29,8 +29,15 @@ struct Prober: Sendable {
     ///
     /// - Parameters:
     ///   - suspects: the most suspected first.
+    ///   - reporters: see `HealthBoard.loneReporters`. They are probed if there is room.
     ///   - members: all that can be probed, the living first.
-    mutating func choose(suspects: [NodeID], quarantined: [NodeID], among members: [NodeID], now: Instant) {
+    mutating func choose(
+        suspects: [NodeID],
+        reporters: [NodeID],
+        quarantined: [NodeID],
+        among members: [NodeID],
+        now: Instant
+    ) {
         histories = histories.filter { now.milliseconds(since: $0.value.probedAt) < ProbeHistory.windowMilliseconds }
         hasNewFences = false
         let troubled = members.filter { histories[$0]?.isTroubled(now: now) == true }
@@ -38,7 +45,7 @@ struct Prober: Sendable {
             histories[$0]?.wasSilent(withinMilliseconds: FlapHistory.watchMilliseconds, now: now) == true
         }
         var chosen: [NodeID] = []
-        for node in troubled + suspects + flaps.watched(now: now) + silent
+        for node in troubled + suspects + flaps.watched(now: now) + silent + reporters
         where chosen.count < Self.suspectsMax && !chosen.contains(node) && !quarantined.contains(node)
             && members.contains(node)
         {

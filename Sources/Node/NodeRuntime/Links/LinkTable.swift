@@ -308,9 +308,15 @@ final class LinkTable {
 
     private func suspect(_ peer: PeerNumber) { owner.shared.control.post(.suspect(peer)) }
 
+    /// The cause may be the path, or a member that loses large packets.
+    private func noteStall(with peer: PeerNumber) {
+        suspect(peer)
+        owner.shared.control.post(.signals([.silent(peer)]))
+    }
+
     /// Dials members to which there is no connection.
     func connect(_ now: Instant) {
-        if stalls.nextDeadline <= now { for peer in stalls.check(now: now) { suspect(peer) } }
+        if stalls.nextDeadline <= now { for peer in stalls.check(now: now) { noteStall(with: peer) } }
         guard rules.nextDeadline <= now else { return }
         close(rules.overdue(now))
         for peer in rules.due(now) {

@@ -233,10 +233,8 @@ extension World {
         guard atOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen else { return }
         let source = atOpener ? connection.opener.node.index : connection.target
         let target = atOpener ? connection.target : connection.opener.node.index
-        let isStuck =
-            isBlocked(connection, source, target) || isBlocked(connection, target, source) || nodes[target].isPoweredOff
         if atOpener { connection.atOpener.willGiveUp = false } else { connection.atAcceptor.willGiveUp = false }
-        guard isStuck || network.sick.loses(source, target) else { return }
+        guard isStuck(connection, source, target) || nodes[target].isPoweredOff else { return }
         let thread = process.threads[atOpener ? connection.openerThread : connection.acceptorThread]
         log("\(process.node.name) gives up its connection with \(nodes[target].name)")
         close(connection, by: process, thread)

@@ -29,6 +29,12 @@ extension World {
             || network.isBlocked(relay.node.index, target)
     }
 
+    /// Whether the network still loses what an end of the connection retransmits, or the acknowledgement.
+    func isStuck(_ connection: Connection, _ source: Int, _ target: Int) -> Bool {
+        isBlocked(connection, source, target) || isBlocked(connection, target, source)
+            || network.sick.loses(source, target)
+    }
+
     /// The process at a member's address.
     func listener(of peer: Topology.Peer) -> Process? { nodes.first { $0.endpoint == peer.cluster }?.process }
 
@@ -52,10 +58,12 @@ extension World {
         let check = { [unowned self] in
             let (source, target) = (connection.opener.node.index, connection.target)
             guard atOpener ? connection.atOpener.isOpen : connection.atAcceptor.isOpen,
-                isBlocked(connection, source, target) || isBlocked(connection, target, source),
+                isStuck(connection, source, target),
                 let process = atOpener ? connection.opener : connection.acceptor
             else { return }
-            suspect(atOpener ? connection.peer : connection.acceptorPeer, at: process)
+            let peer = atOpener ? connection.peer : connection.acceptorPeer
+            suspect(peer, at: process)
+            if process.isAlive, process.gateway == nil { post(.signals([.silent(peer)]), to: 0, of: process) }
             watchStall(connection, atOpener: atOpener, afterChecks: 1)
         }
         schedule(.application(check), after: checks * PathFinder.stallCheckMilliseconds * 1_000_000)
