@@ -155,6 +155,21 @@ class SingleNodeTest(DiskTierTest):
         self.assert_read_from_disk(cluster, items)
 
 
+class ReplicaTest(DiskTierTest):
+    def test_a_read_from_a_replicas_disk_does_not_count_for_the_write_behind_it(self) -> None:
+        cluster = self.tiered(2, SMALL_DISK, "--reads", "nearest", forced=True)
+        talk = self.enterContext(contextlib.closing(Talk(cluster.node("n1").client)))
+        keys = [f"key:{index}" for index in range(40)]
+        # The first reads go to the primary, until the replica has its permits.
+        for _ in range(5):
+            for key in keys:
+                talk.set(key, "old")
+            self.wait_all_on_disk(cluster)
+            for key in keys:
+                self.assertIn("old", talk.ask(f"get {key}\r\nset {key} 0 0 3\r\nnew", end="STORED"))
+                self.assertEqual(talk.ask(f"mg {key} h"), "HD h0")
+
+
 class MemcachedArguments(Cluster):
     """Nodes whose memory is set by memcached's options, under a chart's memory limit."""
 

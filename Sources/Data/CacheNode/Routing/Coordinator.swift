@@ -304,9 +304,20 @@ struct Coordinator<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         if near.isOn, !request.pointee.isRead || mayHoldKeys(of: request.pointee.slice, turn.context) {
             near.local?.willSend(request, as: attempt, to: peer, routes, &counters, &turn)
         }
+        if routes.role(in: request.pointee.slice) == .replica, !request.pointee.mayReadCopy {
+            reportReads(before: request, to: peer, &turn)
+        }
         ReadOrder.noteAttempt(of: request, at: peer)
         forwarder.send(request, as: attempt, to: peer, routes, &turn)
         requests.wakeFollowers(of: request)
+    }
+
+    /// See `AccessReports.sendReads`. This comes last, because the request may have waited for a read of its key.
+    @inline(never)
+    private func reportReads(before request: Pending, to peer: PeerNumber, _ turn: inout Turn) {
+        guard routes.isConnected(to: peer) else { return }
+        let hash = KeyHash.hash(request.pointee.key)
+        shards?.withShard(of: request.pointee.slice) { $0.features.willForward(hash, to: peer, &$0.core, &turn) }
     }
 
     /// Takes a response from another node.

@@ -164,7 +164,6 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
         guard entry.pointee.shard >= 0, let shards else {
             let (slice, now) = (Int(entry.pointee.slice), turn.now.instant)
             let peer = coordinator.destination(slice, mayReadCopy: entry.pointee.mayReadCopy, now)
-            if coordinator.routes.role(in: slice) == .replica { reportReads(of: entry.pointee.hash, to: peer, &turn) }
             sendAway(entry, to: peer, caller, &delegate, &turn)
             return
         }
@@ -185,9 +184,7 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let (id, request) = add(entry, caller, &delegate, turn.context)
         guard request.pointee.row == nil else { return }
-        let (slice, primary) = (request.pointee.slice, coordinator.routes.primary(of: request.pointee.slice))
-        if coordinator.routes.role(in: slice) == .replica { reportReads(of: entry.pointee.hash, to: primary, &turn) }
-        coordinator.attempt(id, request, at: primary, &delegate, &turn)
+        coordinator.attempt(id, request, at: coordinator.routes.primary(of: request.pointee.slice), &delegate, &turn)
     }
 
     /// The same for a read whose caller has pending reads of the key, and no writes; see `ReadOrder`.
@@ -333,13 +330,6 @@ struct Router<Delegate: RouterDelegate & ~Copyable>: ~Copyable {
     ) {
         let (id, request) = add(entry, caller, &delegate, turn.context)
         coordinator.follow(execution, id, request, hash: entry.pointee.hash, &delegate, &turn)
-    }
-
-    /// See `AccessReports.sendReads`.
-    @inline(never)
-    private func reportReads(of hash: UInt64, to primary: PeerNumber, _ turn: inout Turn) {
-        guard coordinator.routes.isConnected(to: primary) else { return }
-        shards?.withShard(of: Slice.index(of: hash)) { $0.features.willForward(hash, to: primary, &$0.core, &turn) }
     }
 
     /// Forwards a request to the node that serves it.
